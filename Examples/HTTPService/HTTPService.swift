@@ -67,6 +67,7 @@ struct NodeService: Service {
         } onCancelOrGracefulShutdown: {
             Task {
                 // If this node leads, another one takes over, so that clients need not wait for an election.
+                raft.announceShutdown()
                 _ = try? await raft.transferLeadership()
                 await raft.shutdown()
             }

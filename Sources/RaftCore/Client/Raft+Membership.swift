@@ -54,10 +54,11 @@ extension Raft {
 
     // MARK: Leadership
 
-    /// Transfers leadership to `target`, or to the voter with the most complete log (D§3.10).
+    /// Transfers leadership to `target`, or to the voter with the highest priority that is up to date (D§3.10).
     ///
     /// Proposals are refused meanwhile, for at most an election timeout. If the target does not take over, this node
-    /// continues to lead.
+    /// continues to lead. The new leader keeps its leadership even if another voter has a higher priority, unless
+    /// ``announceShutdown()`` was called on this node (rule T3).
     ///
     /// - Returns: the new leader.
     /// - Throws: `RaftError`: `transferFailed` with the reason, or `notLeader`.
@@ -74,6 +75,12 @@ extension Raft {
     ) {
         post(.transfer(to: target, givesUp: false, completion)) { completion(.failure($0)) }
     }
+
+    /// Tells the cluster that this node will shut down soon, so that no leader hands over to it (rule T3).
+    ///
+    /// Call it before the ``transferLeadership(to:)`` that precedes ``shutdown()``. Leadership can then return to this
+    /// node after its restart, if it has the highest priority. The call cannot be undone.
+    public func announceShutdown() { driver.post(.shutdownAnnounced) }
 
     /// Ends this node's leadership: transfers it to the best voter, or gives it up if none takes over in time.
     ///

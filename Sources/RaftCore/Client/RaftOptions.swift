@@ -12,16 +12,18 @@ public struct RaftOptions: Hashable, Sendable {
     ///
     /// Its lower bound is also how long a follower that heard from a leader refuses votes (rule V9).
     public var electionTimeout: ClosedRange<Duration> = .milliseconds(150) ... .milliseconds(300)
-    /// The priority of this node in elections, from 0 to 10. Nodes with a low priority campaign later.
+    /// The priority of this node in elections, from 0 to 10. The cluster prefers a leader with a high priority.
     ///
     /// A lower priority lengthens its election timeout, less with each timeout that passes without a leader (rule V16).
-    /// It is never a reason to grant or refuse a vote.
+    /// It is never a reason to grant or refuse a vote. A leader hands over to a sound voter with a higher priority,
+    /// unless it got its leadership from ``Raft/transferLeadership(to:)`` (rule T3).
     public var electionPriority = 10
     /// The time after which a write to disk counts as hanging (rule D5).
     ///
     /// A leader whose write hangs hands over or steps down, and answers its callers *unknown*. Where the other voters
     /// are no majority without it, it goes on, and its callers wait up to five times as long. A node does not campaign
-    /// while its disk hangs.
+    /// while its disk hangs. A disk counts as slow if writes take a fortieth of this time, and at least 50 ms (rule
+    /// K3).
     public var diskStall: Duration = .seconds(2)
     /// The difference in pace between the clocks of two nodes that leases allow for, in per cent (rule R4).
     ///

@@ -180,17 +180,22 @@ extension RaftStatus {
         public var total: Duration
         public var last: Duration
         public var longest: Duration
+        /// The mean duration in about the last five seconds, or five election timeouts if those are longer; nil if
+        /// nothing was measured in that time.
+        public var recent: Duration?
 
         /// The mean duration; nil without measurements.
         public var mean: Duration? { count == 0 ? nil : total / count }
 
         package init(
-            count: UInt64 = 0, total: Duration = .zero, last: Duration = .zero, longest: Duration = .zero
+            count: UInt64 = 0, total: Duration = .zero, last: Duration = .zero, longest: Duration = .zero,
+            recent: Duration? = nil
         ) {
             self.count = count
             self.total = total
             self.last = last
             self.longest = longest
+            self.recent = recent
         }
     }
 

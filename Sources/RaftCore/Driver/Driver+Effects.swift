@@ -65,7 +65,9 @@ extension Driver {
             // Send these first: one may be for a member that the new configuration does not contain.
             sendMessages()
             transport.updatePeers(peers())
-        case .roundTrip(let peer, let nanoseconds): observers.tally.roundTrip(nanoseconds, to: peer)
+        case .roundTrip(let peer, let nanoseconds):
+            observers.tally.roundTrip(nanoseconds, to: peer)
+            observers.slowness.answered(by: peer, after: nanoseconds)
         case .identityChanged: transport.updateIdentity(identity)
         case .formation(let progress): formationProgressed(progress)
         case .changeEnded(let id, let outcome): changeEnded(id, outcome)

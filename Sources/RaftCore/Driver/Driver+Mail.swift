@@ -85,6 +85,7 @@ extension Driver {
             observers.subscribers[id] = nil
             observers.watchers.remove(id)
         case .beat: beat()
+        case .shutdownAnnounced: step(.shutdownAnnounced)
         case .stop(let completion): stop(completion)
         }
     }

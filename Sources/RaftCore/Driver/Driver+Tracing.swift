@@ -28,6 +28,7 @@ extension Driver {
             tracer.debug(
                 .voteRefused, "node \(own) refuses node \(candidate.id) its \(isPreVote ? "pre-vote" : "vote")",
                 fields: [.peer(candidate.id.rawValue), .term(term.rawValue)])
+        case .voteLate(let peer, let nanoseconds): observers.slowness.answered(by: peer, after: nanoseconds)
         case .quorumLost(let term):
             tracer.warning(
                 .quorumLost, "node \(own) no longer reaches a quorum and stops leading term \(term)",
@@ -99,9 +100,10 @@ extension Driver {
         case .changeEnded(.refused(let reason)), .changeEnded(.unknown(let reason)):
             tracer.warning(.changeFailed, "a change of membership failed: \(reason)", fields: [.reason(reason)])
         case .changeEnded(.rejected): break
-        case .transferStarted(let target):
+        case .transferStarted(let target, let reason):
             tracer.notice(
-                .transferStarted, "node \(own) hands leadership to node \(target.id)",
+                .transferStarted,
+                "node \(own) hands leadership to node \(target.id)" + (reason.map { ": \($0)" } ?? ""),
                 fields: [.peer(target.id.rawValue)])
         case .transferEnded(.transferred(let leader)):
             tracer.notice(

@@ -185,8 +185,10 @@ extension Driver: Job {
 
     /// Handles the timer, and steps the engine if its deadline has passed.
     func alarmRang() {
+        observers.slowness.timerRang(late: now - alarm.deadline)
         alarm.rang()
         if now >= engine.nextDeadline { step(.deadlineReached) }
+        if now >= observers.slowness.nextCheck { checkSlowness() }
     }
 
     /// Publishes the end of this node's lease for the reads that depend on it.
@@ -410,7 +412,7 @@ extension Driver: TransportReceiver {
 private struct Alarm {
     private let queue: any TimedQueue
     private let job: ClosureJob
-    private var deadline = Instant.distantFuture
+    private(set) var deadline = Instant.distantFuture
 
     init(on queue: any TimedQueue, _ ring: @escaping @Sendable () -> Void) {
         self.queue = queue

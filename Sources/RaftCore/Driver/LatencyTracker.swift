@@ -2,9 +2,19 @@ import RaftMembership
 
 /// The measured durations of one kind of operation.
 struct Durations {
+    /// A number of measurements, and their total in nanoseconds.
+    struct Sum {
+        var count: UInt64 = 0
+        var total: UInt64 = 0
+
+        var mean: UInt64? { count == 0 ? nil : total / count }
+    }
+
     private(set) var histogram = RaftHistogram.durations
     private var last: UInt64 = 0
     private var longest: UInt64 = 0
+    /// The sums at the last five calls of `mark`, oldest first.
+    private var marks = [Sum](repeating: Sum(), count: 5)
 
     mutating func record(_ nanoseconds: UInt64, times: Int = 1) {
         histogram.record(nanoseconds, times: UInt64(times))
@@ -12,10 +22,22 @@ struct Durations {
         longest = max(longest, nanoseconds)
     }
 
+    /// Ends a period of measurement. The last five periods count as recent.
+    mutating func mark() {
+        marks.removeFirst()
+        marks.append(since(Sum()))
+    }
+
+    var sinceLastMark: Sum { since(marks[marks.count - 1]) }
+
+    private func since(_ mark: Sum) -> Sum {
+        Sum(count: histogram.count &- mark.count, total: histogram.sum &- mark.total)
+    }
+
     var latency: RaftStatus.Latency {
         RaftStatus.Latency(
             count: histogram.count, total: .nanoseconds(histogram.sum), last: .nanoseconds(last),
-            longest: .nanoseconds(longest))
+            longest: .nanoseconds(longest), recent: since(marks[0]).mean.map { .nanoseconds($0) })
     }
 }
 
@@ -63,6 +85,14 @@ struct LatencyTracker {
     }
 
     mutating func readFailed(_ id: UInt64) { _ = reads.take(id) }
+
+    /// Ends a period of measurement. The driver calls this about once a second.
+    mutating func mark() {
+        writes.mark()
+        commits.mark()
+        applications.mark()
+        confirmations.mark()
+    }
 
     var values: RaftStatus.Latencies {
         RaftStatus.Latencies(

@@ -34,6 +34,7 @@ enum Mail: Sendable {
     case watch(Watcher, UInt64)
     case unsubscribe(UInt64)
     case beat
+    case shutdownAnnounced
     case stop(@Sendable () -> Void)
 }
 

@@ -18,7 +18,7 @@ struct PeerContacts {
 }
 
 extension Driver {
-    /// Returns the reason why no leader can be elected; nil if enough voters may be running.
+    /// Returns the reason why no leader can be elected; nil if enough voters may be running and answer in time.
     func reasonForNoLeader() -> String? {
         // Without a leader, a voter hears from all other running voters. A node that does not vote may hear from none
         // of them.
@@ -42,7 +42,7 @@ extension Driver {
                 + "\(shortest / 1_000_000_000) s: start what is down, or see “When the quorum is lost” in the guide "
                 + "“Operating”"
         }
-        return nil
+        return observers.slowness.distantVoter.map { describeRoundTrip(to: $0.id, of: $0.time) }
     }
 
     /// Returns a text such as `node 2 has` or `nodes 2, 3 and 4 have`.

@@ -6,6 +6,7 @@ struct Observers {
     /// Whether steps are traced in this turn.
     var isTracing = false
     var latencies = LatencyTracker()
+    var slowness = SlownessWatch()
     var tally = DriverTally()
     /// Subscribers to the status.
     var subscribers: [UInt64: AsyncStream<RaftStatus>.Continuation] = [:]

@@ -125,6 +125,8 @@ package enum EngineEvent: Hashable, Sendable {
     case electionStarted(Term, isPreVote: Bool)
     case voteGranted(Member, Term)
     case voteRefused(Member, Term, isPreVote: Bool)
+    /// A voter answered a request for its vote or pre-vote after a time that is too long for the election timeout.
+    case voteLate(NodeID, nanoseconds: UInt64)
     case quorumLost(Term)
     case conflict(NodeID, LogIndex)
     case truncated(after: LogIndex, lost: Int)
@@ -139,7 +141,7 @@ package enum EngineEvent: Hashable, Sendable {
     case outdatedIncarnationMet(Member, highest: Incarnation)
     case incarnationRaised(from: Incarnation, toldBy: Member)
     case changeEnded(ChangeOutcome)
-    case transferStarted(Member)
+    case transferStarted(Member, reason: String? = nil)
     case transferEnded(TransferOutcome)
     case removed(by: LogID)
     case snapshotTaken(SnapshotID, purged: LogIndex)

@@ -27,6 +27,14 @@ package struct EngineOptions: Hashable, Sendable {
     /// The time for which a voter that has heard from its leader votes for no other node. It is constant, so it is
     /// persisted only once (rules R4, R6).
     package var promise: UInt64 { electionTimeout.lowerBound }
+
+    /// The time above which a write to disk is slow (rule K3).
+    var slowWrite: UInt64 { max(50_000_000, diskStall / 40) }
+    /// The round trip above which elections begin to fail: each needs two of them (rule K3).
+    var longRoundTrip: UInt64 { electionTimeout.lowerBound / 2 }
+    /// The time for which a peer must be the better leader before it gets leadership. It covers several measurements of
+    /// that peer (rule T3).
+    var probation: UInt64 { max(3_000_000_000, 4 * electionTimeout.upperBound) }
 }
 
 extension Duration {

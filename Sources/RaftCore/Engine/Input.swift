@@ -70,6 +70,10 @@ package enum Input: Sendable {
     /// A call asks to transfer leadership to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
     /// true, this node stops leading even if no other node takes over.
     case transferRequested(CallID, to: NodeID?, givesUp: Bool)
+    /// This node will shut down soon, so it must not get leadership (rule T3).
+    case shutdownAnnounced
+    /// The driver has measured the speed of this node, as described in `Fitness`. The time is in nanoseconds.
+    case paceMeasured(writeTime: UInt64, hasSlowDisk: Bool, isDelayed: Bool)
     /// A connection to this member was established and authenticated.
     case connected(Member)
     /// This node connected to an address and found this member there. It knows these versions in its present run.

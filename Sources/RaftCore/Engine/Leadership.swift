@@ -88,6 +88,8 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var lacksRoom = false
     /// Whether the peer's machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
+    /// The peer's last report on how well it could lead (rule T3).
+    var fitness = Fitness()
     package internal(set) var inflight = Inflight()
     /// The highest read round that the peer has confirmed (D§6.4).
     var confirmedRound: UInt64 = 0

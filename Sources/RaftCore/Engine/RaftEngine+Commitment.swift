@@ -57,6 +57,7 @@ extension RaftEngine {
         }
         noteRoom(of: slot, lacksRoom: reply.lacksRoom)
         peers[slot].isHalted = reply.isHalted
+        peers[slot].fitness = reply.fitness
         if peers[slot].isProbing, !reply.lacksRoom, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
             peers[slot].isProbing = false
@@ -128,7 +129,7 @@ extension RaftEngine {
         }
         // A large entry on a slow link can take longer than this timeout, so the timeout doubles with each loss.
         let timeout = max(peers[slot].times.lossTimeout, options.electionTimeout.lowerBound)
-        guard now - since >= timeout else { return }
+        guard now - since >= timeout + roundTrip(to: slot) else { return }
         peers[slot].times.lossTimeout = min(2 * timeout, 16 * options.electionTimeout.upperBound)
         restart(slot, from: accepted.next)
     }

@@ -189,7 +189,7 @@ extension RaftEngine {
     /// proposed here, so its outcome is unknown (rule D5).
     mutating func giveUpForDisk() {
         effects.append(.trace(.diskStalled(milliseconds: stallMilliseconds(), leadsOn: false)))
-        if let slot = bestSuccessor(), peers[slot].matchIndex == log.last.index {
+        if let slot = bestSuccessor(where: { peers[$0].matchIndex == log.last.index }) {
             endLease()
             send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: peers[slot].member)
         }

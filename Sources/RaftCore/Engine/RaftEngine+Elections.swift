@@ -95,6 +95,7 @@ extension RaftEngine {
     mutating func candidacyBecameDurable() {
         // Start the timeout again, so that the voters have all of it to answer, however slow the disk was.
         resetElectionDeadline()
+        if let last = times.campaigns.indices.last { times.campaigns[last] = now }
         countOwnVote()
         for peer in others { requestVote(of: peer, term: term, isPreVote: false) }
         // A single voter wins at this moment (rule V8).
@@ -103,6 +104,8 @@ extension RaftEngine {
 
     private mutating func beginCampaign(transferredFrom: Term) {
         campaign += 1
+        if times.campaigns.count == 64 { times.campaigns.removeFirst() }
+        times.campaigns.append(now)
         candidacy = Candidacy(
             votes: [Bool](repeating: false, count: membership.members.count), transferredFrom: transferredFrom)
     }
@@ -129,7 +132,15 @@ extension RaftEngine {
         }
     }
 
+    /// Reports a late answer, also one to an earlier campaign. Without a leader, nothing else measures round trips.
+    private mutating func reportIfLate(_ reply: VoteReply, from voter: Member) {
+        guard reply.round <= campaign, campaign - reply.round < times.campaigns.count, isMember(voter) else { return }
+        let time = now - times.campaigns[times.campaigns.count - 1 - Int(campaign - reply.round)]
+        if time > options.longRoundTrip { effects.append(.trace(.voteLate(voter.id, nanoseconds: time))) }
+    }
+
     mutating func receive(_ reply: VoteReply, from voter: Member) {
+        reportIfLate(reply, from: voter)
         // A rejection can show a higher term. A granted pre-vote only repeats the requested term, which no node has
         // entered yet.
         if reply.term > term { return adoptTerm(reply.term, from: voter) }

@@ -246,7 +246,7 @@ extension RaftEngine {
                 HeartbeatReply(
                     term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch, accepted: verified,
                     matched: min(verified, log.flushed), promise: owed.hasMatch ? promise : 0,
-                    lacksRoom: room.isFull, isHalted: halt != nil)),
+                    lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own)),
             to: sender)
     }
 

@@ -25,6 +25,7 @@ extension RaftEngine {
     func obstacleToServing(_ slot: Int) -> String? {
         let id = peers[slot].member.id
         if !hasRoomToLead(slot) { return "the disk of node \(id) is full: it could take no entries" }
+        if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
         return peers[slot].isHalted == true ? "the machine of node \(id) has halted: it could apply no commands" : nil
     }
 

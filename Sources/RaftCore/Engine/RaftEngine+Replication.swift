@@ -181,7 +181,7 @@ extension RaftEngine {
         peers[slot].probesOwnMatch =
             peers[slot].matchIndex > .zero && peers[slot].nextIndex.previous == peers[slot].matchIndex
         let backoff = max(peers[slot].times.probeBackoff, options.electionTimeout.lowerBound)
-        peers[slot].times.probeAgain = now + backoff
+        peers[slot].times.probeAgain = now + backoff + roundTrip(to: slot)
         if breaks(.probeWithoutBackoff) { peers[slot].times.probeAgain = now }
         peers[slot].times.probeBackoff = min(2 * backoff, 8 * options.electionTimeout.upperBound)
         // The peer may not know yet that it belongs to the cluster (rule M9).
@@ -189,6 +189,12 @@ extension RaftEngine {
             send(.adopt(Adopt(cluster: cluster)), to: peers[slot].member)
         }
         _ = sendEntries(to: slot, mayBeEmpty: true)
+    }
+
+    /// Returns the time before which no answer of a peer can be expected, so that a request does not count as lost
+    /// while it is on its way. It is limited, because a round trip that was measured across an outage is too long.
+    func roundTrip(to slot: Int) -> UInt64 {
+        min(peers[slot].times.roundTrip ?? 0, options.electionTimeout.upperBound)
     }
 
     /// Starts a new stream, so that answers to earlier requests are ignored (rule P3).
@@ -280,6 +286,7 @@ extension RaftEngine {
         tellOutdated()
         repeatTimeoutNow()
         handOverToServe()
+        handOverToBetter()
         for slot in progress.indices where now >= peers[slot].times.probeAgain {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false

@@ -10,6 +10,7 @@ extension RaftEngine {
             return
         }
         if target == member.id {
+            times.succession.chosenTerm = term
             effects.append(.transferEnded(id, .transferred(to: member)))
             return
         }
@@ -44,23 +45,6 @@ extension RaftEngine {
         return now - heard <= options.electionTimeout.upperBound
     }
 
-    /// Returns the slot of the best voter to take over: not a witness, in contact, able to serve clients, and with the
-    /// highest `matchIndex`. The first slot wins among equals.
-    func bestSuccessor() -> Int? {
-        var best: Int?
-        for slot in membership.members.indices {
-            let record = membership.members[slot]
-            if !breaks(.transferToWitness) {
-                if record.isWitness { continue }
-            }
-            guard record.member != member, membership.voters.contains(record.member.id), isInTouch(slot),
-                obstacleToServing(slot) == nil
-            else { continue }
-            if best.map({ peers[slot].matchIndex > peers[$0].matchIndex }) ?? true { best = slot }
-        }
-        return best
-    }
-
     /// Transfers leadership because the committed configuration has this leader as a learner or not at all (rule M4).
     mutating func handOver() {
         if breaks(.leadFromOutside) { return }
@@ -72,10 +56,10 @@ extension RaftEngine {
         begin(PendingTransfer(id: nil, target: peers[slot].member, givesUp: true))
     }
 
-    mutating func begin(_ transfer: PendingTransfer) {
+    mutating func begin(_ transfer: PendingTransfer, because reason: String? = nil) {
         self.transfer = transfer
         times.transfer = now + 4 * options.electionTimeout.upperBound
-        effects.append(.trace(.transferStarted(transfer.target)))
+        effects.append(.trace(.transferStarted(transfer.target, reason: reason)))
         advanceTransfer()
     }
 
@@ -94,7 +78,13 @@ extension RaftEngine {
         guard hasWholeLog(slot) else { return }
         transfer?.isSent = true
         endLease()
-        send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: pending.target)
+        sendTimeoutNow(for: pending)
+    }
+
+    private mutating func sendTimeoutNow(for pending: PendingTransfer) {
+        // A node that shuts down expresses no wish about who leads after its return.
+        let isChosen = pending.id != nil && !times.succession.own.isStopping
+        send(.timeoutNow(TimeoutNow(term: term, last: log.last, isChosen: isChosen)), to: pending.target)
     }
 
     private func hasWholeLog(_ slot: Int) -> Bool {
@@ -122,7 +112,7 @@ extension RaftEngine {
     /// the target first (rule T1).
     mutating func repeatTimeoutNow() {
         guard let transfer, transfer.isSent, let slot = peerSlot(of: transfer.target), hasWholeLog(slot) else { return }
-        send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: transfer.target)
+        sendTimeoutNow(for: transfer)
     }
 
     mutating func transferDeadlineReached() {
@@ -168,10 +158,11 @@ extension RaftEngine {
         guard role == .follower, message.term == term, leader == sender, log.last == message.last, mayCampaign,
             !isAbstaining(), !isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
-        if halt != nil { return }
+        if halt != nil || times.succession.own.isStopping { return }
         if !breaks(.transferToFull) {
             if room.isFull { return }
         }
+        if message.isChosen { times.succession.chosenTerm = term.next }
         startElection(transferredFrom: term)
     }
 }

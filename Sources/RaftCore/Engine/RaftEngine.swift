@@ -20,6 +20,7 @@ package enum EngineRole: String, Hashable, Sendable {
 /// | `+Commitment` | answers of followers, commitment, application, configurations in the log |
 /// | `+Reads` | reads on leaders and followers, leases |
 /// | `+Transfer` | leadership transfer |
+/// | `+Succession` | the choice of a successor, and handovers to a better leader |
 /// | `+Membership` | changes of the configuration |
 /// | `+Departures` | members that leave, and members that return with a new incarnation |
 /// | `+Formation` | cluster formation, and which messages a node believes |
@@ -149,6 +150,7 @@ package struct RaftEngine: Hashable, Sendable {
         ownSlot = membership.slot(of: hardState.member)
         isVoter = membership.isVoter(hardState.member)
         times = Times(seed: seed)
+        times.succession.own.priority = UInt8(clamping: options.electionPriority)
         forgetSupersededConfigurations()
     }
 
@@ -202,6 +204,11 @@ package struct RaftEngine: Hashable, Sendable {
         case .changeGivenUp(let token): giveUpChange(token)
         case .transferRequested(let id, let target, let givesUp):
             transfer(id, to: target, givesUp: givesUp)
+        case .shutdownAnnounced: times.succession.own.isStopping = true
+        case .paceMeasured(let writeTime, let hasSlowDisk, let isDelayed):
+            times.succession.own.writeMicroseconds = UInt32(clamping: writeTime / 1000)
+            times.succession.own.hasSlowDisk = hasSlowDisk
+            times.succession.own.isDelayed = isDelayed
         case .connected(let member): connected(member)
         case .reached(let member, let versions):
             peerVersions[member.id] = versions

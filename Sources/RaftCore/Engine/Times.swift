@@ -53,6 +53,10 @@ package struct Times: Sendable {
         var promiseEnd = Instant.origin
         /// The time between the last answered heartbeat and its answer, in nanoseconds.
         var roundTrip: UInt64?
+        /// The time by which the peer's `matchIndex` follows the commit index.
+        var lag = Lag()
+        /// The time since which the peer would be a better leader than this node (rule T3).
+        var betterSince: Instant?
 
         /// Records that a message from the peer arrived.
         ///
@@ -151,6 +155,8 @@ package struct Times: Sendable {
     var abstainsUntil = Instant.origin
     /// The time when the leader is asked again for the reads that wait on this follower.
     var followerReads = Instant.distantFuture
+    /// The time of this follower's last question for reads, and for how long it waits before it replaces the question.
+    var question = (asked: Instant.origin, patience: UInt64(0))
     /// The commit index in a leader's last request. It shows how far this node is behind (rule W9).
     var leaderCommit = LogIndex.zero
     /// The time of the request that has set `leaderCommit`.
@@ -162,6 +168,9 @@ package struct Times: Sendable {
     var disk = Instant.distantFuture
     /// The time between two checks of a full disk. It doubles each time the disk is still full.
     var diskBackoff: UInt64 = 0
+    /// The times when the requests of the last campaigns were sent, oldest first (rule K3).
+    var campaigns: [Instant] = []
+    var succession = Succession()
 
     init(seed: UInt64) { random = RandomNumbers(seed: seed) }
 

@@ -39,7 +39,7 @@ package struct EnvelopeSamples: Sendable {
         return [
             .voteRequest(VoteRequest(term: 9, round: number, isPreVote: true, last: id)),
             .voteRequest(VoteRequest(term: 9, round: number, isPreVote: false, last: id, transferredFrom: 8)),
-            .timeoutNow(TimeoutNow(term: Term(number), last: id)),
+            .timeoutNow(TimeoutNow(term: Term(number), last: id, isChosen: true)),
             .removed(Removed(configuration: LogID(term: 9, index: LogIndex(number)))),
             .logDamaged(LogDamaged(term: 9, stream: 2, intact: id, lostSnapshot: LogIndex(number))),
             .installSnapshotReply(
@@ -55,7 +55,8 @@ package struct EnvelopeSamples: Sendable {
             .heartbeat(Heartbeat(term: 9, stream: 1, previous: id, leaderCommit: 1, round: number)),
             .heartbeatReply(
                 HeartbeatReply(
-                    term: 9, stream: 1, round: number, hasMatch: true, accepted: 12, matched: 11, promise: 150)),
+                    term: 9, stream: 1, round: number, hasMatch: true, accepted: 12, matched: 11, promise: 150,
+                    fitness: Fitness(writeMicroseconds: 900, priority: 3, hasSlowDisk: true))),
             .readIndex(ReadIndex(term: 9, start: 3, number: number, asked: Instant(nanoseconds: 77))),
             .readIndexReply(
                 ReadIndexReply(term: 9, start: 3, number: number, asked: Instant(nanoseconds: 77), index: 5)),

@@ -193,6 +193,25 @@ package struct HeartbeatReply: Hashable, Sendable {
     package var lacksRoom = false
     /// Whether the sender's machine has halted (rule C11).
     package var isHalted = false
+    package var fitness = Fitness()
+}
+
+/// A node's report on how well it could lead (rule T3).
+package struct Fitness: Hashable, Sendable {
+    /// The recent time of a write to its disk; zero if it has not written recently.
+    package var writeMicroseconds: UInt32 = 0
+    /// The election priority in its settings, from 0 to 10.
+    package var priority: UInt8 = 10
+    /// Whether the node is about to shut down.
+    package var isStopping = false
+    /// Whether its disk has been slow for some time (rule K3).
+    package var hasSlowDisk = false
+    /// Whether its state machine is behind, or its timers are late (rule K3).
+    package var isDelayed = false
+
+    var isSlow: Bool { hasSlowDisk || isDelayed }
+    /// The recent time of a write in nanoseconds.
+    var writeTime: UInt64 { UInt64(writeMicroseconds) * 1000 }
 }
 
 /// Reports damaged entries, in reply to a request that builds on them (rule D3).
@@ -238,6 +257,8 @@ package struct TimeoutNow: Hashable, Sendable {
     package var term: Term
     /// The last entry of the leader's log. The receiver has all of it (rule T2).
     package var last: LogID
+    /// Whether a caller asked for the transfer, so that the receiver keeps leadership whatever its priority (rule T3).
+    package var isChosen = false
 }
 
 /// Tells a node that a committed configuration does not contain it (rule M6).

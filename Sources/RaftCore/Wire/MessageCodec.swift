@@ -101,6 +101,10 @@ package enum MessageCodec {
             writer.write(message.accepted.rawValue)
             writer.write(message.matched.rawValue)
             writer.write(message.promise)
+            let fitness = message.fitness
+            writer.write(fitness.priority)
+            writer.writeFlags(fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed)
+            writer.write(fitness.writeMicroseconds)
         case .formationQuery(let message):
             begin(7)
             writer.write(message.nonce)
@@ -122,6 +126,7 @@ package enum MessageCodec {
             begin(10)
             writer.write(message.term.rawValue)
             writer.write(message.last)
+            writer.write(message.isChosen)
         case .removed(let message):
             begin(11)
             writer.write(message.configuration)
@@ -201,6 +206,13 @@ package enum MessageCodec {
             let cluster = ClusterID(high: try reader.read(), low: try reader.read())
             return cluster.high == 0 && cluster.low == 0 ? nil : cluster
         }
+        func readFitness(_ reader: inout ByteReader) throws(WireError) -> Fitness {
+            var fitness = Fitness(priority: try reader.read())
+            guard fitness.priority <= 10 else { throw .outOfBounds(reader.offset - 1) }
+            (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed) = try reader.readFlags(count: 3)
+            fitness.writeMicroseconds = try reader.read()
+            return fitness
+        }
         switch kind {
         case 1:
             return .voteRequest(
@@ -259,7 +271,7 @@ package enum MessageCodec {
                 HeartbeatReply(
                     term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
                     matched: try readIndex(&reader), promise: try reader.readBounded(), lacksRoom: lacksRoom,
-                    isHalted: isHalted))
+                    isHalted: isHalted, fitness: try readFitness(&reader)))
         case 7:
             return .formationQuery(FormationQuery(nonce: try reader.read()))
         case 8:
@@ -270,7 +282,8 @@ package enum MessageCodec {
             guard let cluster = try readCluster(&reader) else { throw WireError.outOfBounds(reader.offset - 16) }
             return .adopt(Adopt(cluster: cluster))
         case 10:
-            return .timeoutNow(TimeoutNow(term: try readTerm(&reader), last: try readID(&reader)))
+            return .timeoutNow(
+                TimeoutNow(term: try readTerm(&reader), last: try readID(&reader), isChosen: try reader.readBool()))
         case 11:
             return .removed(Removed(configuration: try readID(&reader), answers: try reader.read()))
         case 12:

@@ -91,7 +91,8 @@ extension ConfigurationTable {
                 summary: "The range of random election timeouts; the shortest is at least twice the heartbeat"),
             ConfigurationKey(
                 "raft.electionPriority", .integer(in: 0...10), default: .integer(standard.electionPriority),
-                summary: "10 for a normal node; with a lower priority this node waits longer before it campaigns"),
+                summary: "10 for a normal node; with a lower priority this node campaigns later, and hands leadership "
+                    + "to a sound node with a higher one"),
             ConfigurationKey(
                 "raft.diskStall", .duration(in: .milliseconds(2)...hour),
                 default: .text(DurationText(standard.diskStall).description),

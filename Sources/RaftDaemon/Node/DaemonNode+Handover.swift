@@ -9,6 +9,7 @@ extension DaemonNode {
     /// (D§3.10). Returns after `node.handover` at the latest. Uses callbacks, because the task may be cancelled
     /// already.
     func handOver() async {
+        raft.announceShutdown()
         let limit = configuration.handover
         guard limit > 0 else { return }
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in

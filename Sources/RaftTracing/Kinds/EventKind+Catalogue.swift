@@ -5,7 +5,8 @@ extension EventKind {
     /// All kinds of events that this package records.
     package static let all: [EventKind] = [
         .roleChanged, .termChanged, .leaderKnown, .voteGranted, .voteRefused, .electionStarted, .leaderElected,
-        .leaderLost, .quorumLost, .votesWithheld, .leaseEnded, .readsUnanswered, .leaseChanged, .configurationAdopted,
+        .leaderLost, .quorumLost, .votesWithheld, .leaseEnded, .readsUnanswered, .leaseChanged, .linkSlow,
+        .diskSlow, .nodeSlow, .slownessEnded, .configurationAdopted,
         .clusterFormed, .formationWaiting, .formationRefused, .configurationCommitted, .learnerReady, .memberReturned,
         .incarnationRaised, .memberMoved, .changeFailed, .transferStarted, .transferEnded, .transferFailed,
         .nodeRemoved,

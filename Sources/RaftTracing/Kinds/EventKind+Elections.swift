@@ -1,4 +1,4 @@
-// Events of elections and roles.
+// Events of elections and roles, and of slow parts that disturb them.
 extension EventKind {
     @inlinable public static var roleChanged: EventKind {
         EventKind(
@@ -76,5 +76,29 @@ extension EventKind {
         EventKind(
             "raft.lease.changed", id: "8e5f2bb0a4be4c7f9b6f6e0c92b2f0d3", level: .debug, fields: "term state",
             "This leader's lease began or expired. Without a lease, lease reads ask a quorum.")
+    }
+
+    @inlinable public static var linkSlow: EventKind {
+        EventKind(
+            "raft.link.slow", id: "07c55cb28e824f80997983c8ce45f68d", level: .warning, fields: "peer",
+            "Answers of a voter take too long for the election timeout. Check the network, or raise raft.election.")
+    }
+
+    @inlinable public static var diskSlow: EventKind {
+        EventKind(
+            "raft.disk.slow", id: "a0482842d639480cad7f3e04efaf843c", level: .warning,
+            "Writes to the disk of this node are slow. A leader hands over if the other disks are much faster.")
+    }
+
+    @inlinable public static var nodeSlow: EventKind {
+        EventKind(
+            "raft.node.slow", id: "56c072ac3f934c49827431e420101006", level: .warning, fields: "peer",
+            "A node works, but too slowly: its state machine or its log is behind, or its timers are late.")
+    }
+
+    @inlinable public static var slownessEnded: EventKind {
+        EventKind(
+            "raft.slowness.ended", id: "00fb1bada6964d3cbbb7b93a3e68a674", level: .notice,
+            "A disk, a link or a node that was reported as slow is fast again.")
     }
 }

@@ -187,7 +187,10 @@ struct MemberAddressCommand: AsyncParsableCommand {
 struct TransferLeaderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transfer-leader", abstract: "Transfers leadership to a voter; prints the new leader.",
-        discussion: "Without an id, the voter with the newest log is chosen. If the transfer fails, the leader stays.")
+        discussion: """
+            Without an id, the voter with the highest priority among those that are up to date is chosen. The new \
+            leader stays even if another voter has a higher priority. If the transfer fails, the leader stays.
+            """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @Argument(help: "The new leader.") var id: NodeArgument?

@@ -17,15 +17,30 @@ struct LatencyTests {
         #expect(
             tracker.values.commit
                 == RaftStatus.Latency(
-                    count: 1, total: .nanoseconds(80), last: .nanoseconds(80), longest: .nanoseconds(80)))
+                    count: 1, total: .nanoseconds(80), last: .nanoseconds(80), longest: .nanoseconds(80),
+                    recent: .nanoseconds(80)))
         tracker.committed(through: 9, at: instant(200))
         #expect(
             tracker.values.commit
                 == RaftStatus.Latency(
-                    count: 2, total: .nanoseconds(130), last: .nanoseconds(50), longest: .nanoseconds(80)))
+                    count: 2, total: .nanoseconds(130), last: .nanoseconds(50), longest: .nanoseconds(80),
+                    recent: .nanoseconds(65)))
         #expect(tracker.values.commit.mean == .nanoseconds(65) && tracker.values.apply.mean == nil)
         tracker.applied(through: 9, at: instant(300))
         #expect(tracker.values.apply.count == 2 && tracker.values.apply.total == .nanoseconds(220))
+    }
+
+    @Test("The recent time forgets the many fast writes that came before a few slow ones (K3)")
+    func recent() {
+        var tracker = LatencyTracker()
+        for _ in 0..<1000 { tracker.written(since: instant(0), at: instant(1)) }
+        for _ in 0..<5 {
+            tracker.mark()
+            tracker.written(since: instant(0), at: instant(300))
+        }
+        #expect(tracker.values.write.recent == .nanoseconds(300) && tracker.values.write.count == 1005)
+        for _ in 0..<5 { tracker.mark() }
+        #expect(tracker.values.write.recent == nil)
     }
 
     @Test("Abandoned entries and failed reads are not measured (W2)")

@@ -11,7 +11,7 @@ struct TransferTests {
     func handsOver() throws {
         var leader = try TestEngine.leader()
         let effects = leader.transfer(to: 2)
-        #expect(effects.timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last)])
+        #expect(effects.timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last, isChosen: true)])
         #expect(effects.transfers.isEmpty && effects.messages.last?.to == TestEngine.member(2))
         let request = VoteRequest(
             term: 3, round: 1, isPreVote: false, last: leader.engine.log.last, transferredFrom: 2)
@@ -33,7 +33,8 @@ struct TransferTests {
         #expect(leader.step(.proposed([[2]])).rejections == [.transferring(TestEngine.member(3))])
         leader.persist()
         #expect(leader.acknowledge(2).timeoutNows.isEmpty)
-        #expect(leader.acknowledge(3).timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last)])
+        #expect(
+            leader.acknowledge(3).timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last, isChosen: true)])
     }
 
     @Test("If a transfer fails, the leader accepts proposals again within an election timeout (T1)")
@@ -66,7 +67,7 @@ struct TransferTests {
     func repeats() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 2)
-        #expect(leader.beat([2, 3]).timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last)])
+        #expect(leader.beat([2, 3]).timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last, isChosen: true)])
     }
 
     @Test("The message to take over is repeated only when the target has all configurations (T1)")

@@ -37,7 +37,7 @@ enum Samples {
         .formationAnswer(FormationAnswer(nonce: 0x1122, cluster: nil)),
         .formationAnswer(FormationAnswer(nonce: 0x1122, cluster: cluster, versions: Versions(machine: 9, features: 6))),
         .adopt(Adopt(cluster: cluster)),
-        .timeoutNow(TimeoutNow(term: 3, last: LogID(term: 2, index: 9))),
+        .timeoutNow(TimeoutNow(term: 3, last: LogID(term: 2, index: 9), isChosen: true)),
         .removed(Removed(configuration: LogID(term: 2, index: 9), answers: 0x77)),
         .readIndex(ReadIndex(term: 3, start: 2, number: 7, asked: Instant(nanoseconds: 0x55))),
         .readIndexReply(ReadIndexReply(term: 3, start: 2, number: 7, asked: Instant(nanoseconds: 0x55), index: 9)),
@@ -51,7 +51,8 @@ enum Samples {
         .outdatedIncarnation(OutdatedIncarnation(highest: 0x0000_0003_0000_0066, answers: 7)),
         .heartbeatReply(
             HeartbeatReply(
-                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, isHalted: true)),
+                term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, isHalted: true,
+                fitness: Fitness(writeMicroseconds: 0x0102, priority: 7, isStopping: true, isDelayed: true))),
         .forwardedCommands(forwarded),
     ]
 

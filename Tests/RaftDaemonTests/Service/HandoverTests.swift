@@ -55,6 +55,18 @@ struct HandoverTests {
         }
     }
 
+    @Test("It tells the cluster that it shuts down, so that it does not get leadership back (T3)")
+    func announces() async throws {
+        try await withCluster { nodes, _, leader in
+            await nodes[leader].handOver()
+            let successor = try #require(await nodes[leader].raft.status().leader)
+            await #expect(throws: RaftError.self) {
+                try await nodes[Int(successor.id.rawValue) - 1].raft.transferLeadership(
+                    to: nodes[leader].configuration.id)
+            }
+        }
+    }
+
     @Test("It transfers nothing if the configured time is zero")
     func none() async throws {
         try await withCluster(settings: ["node.handover=0s"]) { nodes, sinks, leader in

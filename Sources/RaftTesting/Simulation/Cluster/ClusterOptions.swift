@@ -24,6 +24,8 @@ public struct ClusterOptions: Sendable {
     /// The maximum error of a node's clock rate, at most 100 thousandths.
     public var clockDrift: UInt64 = 0
     public var raft = RaftOptions()
+    /// The election priorities of the first nodes. The others have the one in `raft`.
+    package var priorities: [Int] = []
     /// A new release of the machine during the run; nil if there is none.
     var upgrade: SimulatedUpgrade?
 

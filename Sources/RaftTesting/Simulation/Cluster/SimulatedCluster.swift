@@ -32,7 +32,8 @@ final class SimulatedCluster<Machine: StateMachine> {
 
     private func launch(_ process: SimulatedProcess) throws {
         let node = process.node
-        let options = core.options
+        var options = core.options
+        if node.index < options.priorities.count { options.raft.electionPriority = options.priorities[node.index] }
         let environment = SimulatedEnvironment(process: process)
         let storageQueue = environment.makeQueue(for: .storage)
         let own = try makeStorage?(node.id, node.disk.files)

@@ -1,0 +1,133 @@
+import RaftMembership
+
+/// The memory that keeps leadership from swinging between nodes (rule T3). It outlasts a leadership.
+struct Succession: Sendable {
+    /// The time without a handover after which the pause is short again, in nanoseconds.
+    private static let forgetting: UInt64 = 600_000_000_000
+
+    /// The fitness of this node, as it reports it to its leader.
+    var own = Fitness()
+    /// The term whose leadership a caller gave to this node. Priorities do not end that leadership.
+    var chosenTerm = Term.zero
+    /// The time before which this node starts no handover to a better leader.
+    private(set) var pauseEnd = Instant.origin
+    private var pause: UInt64 = 0
+
+    /// Starts the pause after a handover, successful or not. It is twice as long as the last one, up to a limit.
+    mutating func startPause(at now: Instant, unit: UInt64) {
+        if now > pauseEnd + Self.forgetting { pause = 0 }
+        pause = min(2 * max(pause, unit), 1024 * unit)
+        pauseEnd = now + pause
+    }
+}
+
+/// Measures by how much time one log position follows another that moves on.
+struct Lag: Sendable {
+    private var goal = LogIndex.zero
+    private var since: Instant?
+    /// The time that it took to reach the previous goal.
+    private var previous = UInt64.max
+
+    /// Sets `next` as the new goal, if the last one is reached.
+    mutating func update(reached: LogIndex, next: LogIndex, at now: Instant) {
+        guard reached >= goal else { return }
+        previous = since.map { now - $0 } ?? .max
+        (goal, since) = (next, now)
+    }
+
+    /// Returns the time for which the present goal has not been reached.
+    func waited(at now: Instant) -> UInt64 { now - (since ?? now) }
+
+    /// Returns whether the previous goal was reached within `span`, and the present one still can be.
+    func isWithin(_ span: UInt64, at now: Instant) -> Bool { max(previous, waited(at: now)) <= span }
+}
+
+// The choice of a successor, and handovers to a better leader: one with a higher priority or a much faster disk (rule
+// T3). One function decides on both, so that they cannot work against each other.
+extension RaftEngine {
+    /// Returns the slot of the best voter to take over, among those that are in contact, can serve clients and are not
+    /// witnesses. The first slot wins among equals.
+    func bestSuccessor(where isEligible: (Int) -> Bool = { _ in true }) -> Int? {
+        var best: Int?
+        for slot in membership.members.indices {
+            let record = membership.members[slot]
+            if !breaks(.transferToWitness) {
+                if record.isWitness { continue }
+            }
+            guard record.member != member, membership.voters.contains(record.member.id), isInTouch(slot),
+                obstacleToServing(slot) == nil, isEligible(slot)
+            else { continue }
+            if best.map({ rank(slot) > rank($0) }) ?? true { best = slot }
+        }
+        return best
+    }
+
+    /// Returns the merits of a successor, the most important first.
+    private func rank(_ slot: Int) -> (Int, Int, UInt8, LogIndex) {
+        let fitness = peers[slot].fitness
+        return (isUpToDate(slot) ? 1 : 0, fitness.isSlow ? 0 : 1, fitness.priority, peers[slot].matchIndex)
+    }
+
+    /// Returns whether a peer has all committed entries, or gets them within an election timeout. Under load, a sound
+    /// peer nearly always lacks the last few.
+    private func isUpToDate(_ slot: Int) -> Bool {
+        peers[slot].matchIndex >= commitIndex
+            || peers[slot].times.lag.isWithin(options.electionTimeout.upperBound, at: now)
+    }
+
+    /// Transfers leadership to a voter that has been the better leader for some time. Runs with each heartbeat.
+    mutating func handOverToBetter() {
+        guard role == .leader else { return }
+        let isForDisk = isDiskTheBottleneck
+        for slot in progress.indices where slot != ownSlot {
+            let (match, commit, now) = (peers[slot].matchIndex, commitIndex, self.now)
+            peers[slot].times.lag.update(reached: match, next: commit, at: now)
+            let isBetter =
+                (isForDisk ? hasMuchFasterDisk(slot) : isPreferred(slot)) && !peers[slot].fitness.isDelayed
+                && isInTouch(slot) && isUpToDate(slot) && obstacleToServing(slot) == nil
+            let since: Instant? = isBetter ? peers[slot].times.betterSince ?? now : nil
+            peers[slot].times.betterSince = since
+        }
+        guard let slot = bestSuccessor(where: { peers[$0].times.betterSince != nil }),
+            let since = peers[slot].times.betterSince, now - since >= options.probation,
+            now >= times.succession.pauseEnd, mayHandOver(isForDisk: isForDisk)
+        else { return }
+        times.succession.startPause(at: now, unit: options.probation)
+        let (own, other) = (times.succession.own, peers[slot].fitness)
+        let reason =
+            isForDisk
+            ? "a write to disk takes \(own.writeTime / 1_000_000) ms here and \(other.writeTime / 1_000_000) ms there"
+            : "its raft.electionPriority is \(other.priority), and that of this node is \(own.priority)"
+        begin(PendingTransfer(id: nil, target: peers[slot].member, givesUp: false), because: reason)
+    }
+
+    /// Returns whether a handover would interrupt nothing more important.
+    private func mayHandOver(isForDisk: Bool) -> Bool {
+        guard transfer == nil, change == nil, configurations.count == 1, !times.succession.own.isStopping else {
+            return false
+        }
+        // The next leader would send its own snapshot from the beginning.
+        return isForDisk || !progress.indices.contains { peers[$0].mode == .snapshot && isInTouch($0) }
+    }
+
+    /// Returns whether a peer should lead because of its priority. A peer whose disk could cost it the leadership again
+    /// is not preferred.
+    private func isPreferred(_ slot: Int) -> Bool {
+        let fitness = peers[slot].fitness
+        return fitness.priority > times.succession.own.priority && term != times.succession.chosenTerm
+            && !fitness.isSlow && fitness.writeTime <= options.slowWrite
+            && (peers[slot].times.roundTrip ?? 0) <= options.longRoundTrip
+    }
+
+    /// Whether this leader's disk is slow, and a quorum without it is much faster. A leader answers its callers only
+    /// when their entries are on its own disk (rule C6).
+    private var isDiskTheBottleneck: Bool {
+        guard times.succession.own.hasSlowDisk, times.succession.own.writeTime > options.slowWrite else { return false }
+        let own = ownSlot
+        return quorum.isSatisfied { $0 != own && isInTouch($0) && hasRoomToLead($0) && hasMuchFasterDisk($0) }
+    }
+
+    private func hasMuchFasterDisk(_ slot: Int) -> Bool {
+        4 * peers[slot].fitness.writeTime <= times.succession.own.writeTime
+    }
+}

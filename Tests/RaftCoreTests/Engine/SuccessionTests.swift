@@ -1,0 +1,159 @@
+@testable import RaftCore
+import RaftMembership
+import Testing
+
+/// Rule T3 on the choice of a successor, and on handovers to a better leader.
+@Suite("Choosing a better leader")
+struct SuccessionTests {
+    private static let slowDisk = Input.paceMeasured(writeTime: 300_000_000, hasSlowDisk: true, isDelayed: false)
+    private static let low = Fitness(priority: 0)
+
+    private static func options(priority: Int) -> RaftOptions {
+        var options = RaftOptions()
+        options.electionPriority = priority
+        return options
+    }
+
+    private func leader(priority: Int) throws -> TestEngine {
+        try TestEngine.leader(with: [2, 3], options: Self.options(priority: priority))
+    }
+
+    @Test("A follower reports its priority, its speed, and that it shuts down (T3)")
+    func reports() throws {
+        var follower = try TestEngine(options: Self.options(priority: 4))
+        follower.step(Self.slowDisk)
+        follower.step(.shutdownAnnounced)
+        #expect(
+            follower.receive(follower.heartbeat(1)).heartbeatReplies.map(\.fitness) == [
+                Fitness(writeMicroseconds: 300_000, priority: 4, isStopping: true, hasSlowDisk: true)
+            ])
+        follower.receive(.timeoutNow(TimeoutNow(term: 1, last: follower.engine.log.last)))
+        #expect(follower.engine.role == .follower, "it does not take over")
+    }
+
+    @Test(
+        "The successor has the highest priority, unless it is slow or shuts down (T3)",
+        arguments: [
+            (Fitness(), 3), (Fitness(isStopping: true), 2), (Fitness(hasSlowDisk: true), 2),
+            (Fitness(isDelayed: true), 2),
+        ] as [(Fitness, NodeID)])
+    func successor(third: Fitness, expected: NodeID) throws {
+        var leader = try leader(priority: 10)
+        leader.lead(seconds: 1, hearing: [Self.low, third])
+        #expect(leader.transfer().successors == [expected])
+    }
+
+    @Test("A priority counts if the node lacks only the newest entries, and not if it stays behind (T3)")
+    func upToDate() throws {
+        for (seconds, expected) in [(0, 3), (1, 2)] as [(UInt64, NodeID)] {
+            var leader = try leader(priority: 10)
+            leader.lead(seconds: 1, hearing: [Self.low, Fitness()])
+            leader.step(.proposed([[1]]))
+            leader.settle([2])
+            leader.lead(seconds: seconds, hearing: [Self.low, Fitness()])
+            leader.transfer()
+            #expect(leader.engine.transfer?.target.id == expected)
+        }
+    }
+
+    @Test("Leadership goes to the highest priority, once that node has been sound for some time (T3)")
+    func returns() throws {
+        var leader = try leader(priority: 0)
+        let peers = [Fitness(priority: 5), Fitness()]
+        #expect(leader.lead(seconds: 2, hearing: peers).isEmpty)
+        let handovers = leader.lead(seconds: 2, hearing: peers)
+        #expect(handovers.map(\.target) == [3])
+    }
+
+    @Test(
+        "Leadership does not go to an equal priority, nor to a node that is slow or shuts down (T3)",
+        arguments: [
+            Fitness(priority: 5), Fitness(isStopping: true), Fitness(hasSlowDisk: true), Fitness(isDelayed: true),
+            Fitness(writeMicroseconds: 300_000),
+        ])
+    func stays(third: Fitness) throws {
+        var leader = try leader(priority: 5)
+        #expect(leader.lead(seconds: 10, hearing: [Self.low, third]).isEmpty)
+    }
+
+    @Test(
+        "Leadership does not go to a higher priority that is full, halted or behind (T3)",
+        arguments: ["full", "halted", "behind"])
+    func unable(state: String) throws {
+        var leader = try leader(priority: 5)
+        if state == "behind" {
+            leader.step(.proposed([[1]]))
+            leader.settle([2])
+        }
+        let handovers = leader.lead(seconds: 10, hearing: [Self.low, Fitness()]) { reply in
+            reply.lacksRoom = state == "full"
+            reply.isHalted = state == "halted"
+        }
+        #expect(handovers.isEmpty)
+    }
+
+    @Test("The pause between handovers doubles, and the node leads on if they fail (T3)")
+    func pauses() throws {
+        var leader = try leader(priority: 0)
+        let times = leader.lead(seconds: 50, hearing: [Self.low, Fitness()]).map(\.at)
+        #expect(zip(times.dropFirst(), times).map { ($0 - $1) / 1_000_000_000 } == [6, 12, 24])
+        #expect(leader.engine.role == .leader)
+        leader.lead(seconds: 700, hearing: [Self.low, Self.low])
+        #expect(leader.lead(seconds: 10, hearing: [Self.low, Fitness()]).count == 2, "a quiet time resets the pause")
+    }
+
+    @Test("A leader that a caller has chosen stays, but not with a slow disk (T3)", arguments: [true, false])
+    func chosen(isChosen: Bool) throws {
+        var node = try TestEngine(options: Self.options(priority: 0))
+        node.receive(node.heartbeat(1))
+        node.receive(.timeoutNow(TimeoutNow(term: 1, last: node.engine.log.last, isChosen: isChosen)))
+        node.persist()
+        node.receive(.voteReply(node.vote(term: 2, from: 2)))
+        node.settle([2, 3])
+        #expect(node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty == isChosen)
+        node.step(Self.slowDisk)
+        #expect(!node.lead(seconds: 5, hearing: [Fitness(), Fitness()]).isEmpty)
+    }
+
+    @Test("The handover of a leader that shuts down is not a choice of its successor (T3)")
+    func stopping() throws {
+        var leader = try leader(priority: 10)
+        leader.step(.shutdownAnnounced)
+        #expect(leader.transfer().timeoutNows.map(\.isChosen) == [false])
+    }
+
+    @Test(
+        "A leader with a slow disk hands over only if a quorum without it is much faster (T3)",
+        arguments: [(1000, 1000, true), (60_000, 60_000, true), (1000, 200_000, false), (200_000, 200_000, false)]
+            as [(UInt32, UInt32, Bool)])
+    func disks(second: UInt32, third: UInt32, handsOver: Bool) throws {
+        var leader = try leader(priority: 10)
+        leader.step(Self.slowDisk)
+        let peers = [Fitness(writeMicroseconds: second, priority: 0), Fitness(writeMicroseconds: third, priority: 1)]
+        #expect(leader.lead(seconds: 5, hearing: peers).map(\.target) == (handsOver ? [3] : []))
+    }
+}
+
+extension TestEngine {
+    /// Leads for this time, while nodes 2 and 3 answer with these reports. Returns the handovers that began.
+    /// - Parameter change: Changes the replies of node 3.
+    @discardableResult
+    fileprivate mutating func lead(
+        seconds: UInt64, hearing reports: [Fitness], change: (inout HeartbeatReply) -> Void = { _ in }
+    ) -> [(target: NodeID, at: Instant)] {
+        var handovers: [(target: NodeID, at: Instant)] = []
+        let end = now + seconds * 1_000_000_000
+        while engine.role == .leader, engine.nextDeadline < end {
+            for case .transferStarted(let target, _) in deadline().events { handovers.append((target.id, now)) }
+            for (id, fitness) in zip([2, 3] as [UInt64], reports) {
+                let peer = progress(of: id)
+                var reply = HeartbeatReply(
+                    term: engine.term, stream: peer.stream, round: engine.reads.round, hasMatch: true,
+                    accepted: peer.matchIndex, matched: peer.matchIndex, fitness: fitness)
+                if id == 3 { change(&reply) }
+                receive(.heartbeatReply(reply), from: id)
+            }
+        }
+        return handovers
+    }
+}
