@@ -232,6 +232,9 @@ extension RaftEngine {
         if !followerReads.isAsking { askLeader() }
     }
 
+    /// The longest time for which a follower waits for the answer to one question.
+    private var longestPatience: UInt64 { 6 * options.electionTimeout.lowerBound }
+
     /// Asks the leader for one read index for all waiting reads.
     private mutating func askLeader() {
         followerReads.asked += followerReads.waiting
@@ -239,6 +242,7 @@ extension RaftEngine {
         guard let leader, !followerReads.asked.isEmpty else { return }
         followerReads.number += 1
         followerReads.isAsking = true
+        times.question.asked = now
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
         send(
             .readIndex(
@@ -252,6 +256,7 @@ extension RaftEngine {
             sender == leader, role != .leader
         else { return }
         followerReads.isAsking = false
+        times.question.patience = min(2 * (now - times.question.asked), longestPatience)
         guard let index = reply.index else {
             // The answering node does not lead. Ask again after a while, or when the leader changes.
             followerReads.waiting = followerReads.asked + followerReads.waiting
@@ -301,8 +306,12 @@ extension RaftEngine {
         if leader != nil || !expectsLeader {
             for read in followerReads.removeExpired() { fail(read, .unconfirmed) }
         }
-        followerReads.isAsking = false
-        if let leader, !(followerReads.asked.isEmpty && followerReads.waiting.isEmpty) {
+        // Only the answer to the last question counts. On a long link, none would arrive if questions came too often.
+        if followerReads.isAsking, now - times.question.asked >= times.question.patience {
+            followerReads.isAsking = false
+            times.question.patience = min(2 * (now - times.question.asked), longestPatience)
+        }
+        if let leader, !followerReads.isAsking, !(followerReads.asked.isEmpty && followerReads.waiting.isEmpty) {
             let count = followerReads.asked.count + followerReads.waiting.count
             effects.append(.trace(.readsUnanswered(leader, count: count)))
             askLeader()

@@ -112,7 +112,27 @@ struct FollowerReadTests {
             failed += effects.readRejections
         }
         #expect(failed == [.unconfirmed] && follower.engine.followerReads.isEmpty)
-        #expect(Set(numbers).count == numbers.count && numbers.count == 8)
+        #expect(Set(numbers).count == numbers.count && numbers.count == 4)
+    }
+
+    @Test("A follower waits longer for each answer, so that reads end on a link with a long round trip (R3, K3)")
+    func longRoundTrip() throws {
+        var follower = try Self.follower()
+        var questions = follower.step(Self.read(1)).questions
+        var readies: [ReadID] = []
+        for _ in 0..<30 {
+            follower.pass(milliseconds: 50)
+            var effects = follower.receive(follower.heartbeat(2, at: TestEngine.id(2, 2)), from: 2)
+            for question in questions where follower.now - question.asked == 500_000_000 {
+                let reply = ReadIndexReply(
+                    term: 2, start: question.start, number: question.number, asked: question.asked, index: .zero)
+                effects += follower.receive(.readIndexReply(reply), from: 2)
+            }
+            if follower.now >= follower.engine.nextDeadline { effects += follower.step(.deadlineReached) }
+            questions += effects.questions
+            readies += effects.readies
+        }
+        #expect(readies.count == 1)
     }
 
     @Test("Reads wait for an election for a limited time, and later reads are refused at once (R3)")
