@@ -42,10 +42,10 @@ struct OutputTests {
                 "leader":1,"commitIndex":10,"appliedIndex":9,"flushedIndex":11,"lastIndex":12,"snapshotIndex":5,\
                 "purgedIndex":4,"pendingProposals":6,"uncommittedBytes":7,"openSessions":3,"leaseMs":140,\
                 "queues":{"inbox":1,"reads":2,"writes":3,"machine":4},"latencies":{\
-                "write":{"count":5,"totalNs":50,"meanNs":10,"lastNs":9,"longestNs":20},\
-                "commit":{"count":6,"totalNs":66,"meanNs":11,"lastNs":11,"longestNs":12},\
-                "apply":{"count":0,"totalNs":0,"meanNs":null,"lastNs":0,"longestNs":0},\
-                "read":{"count":7,"totalNs":70,"meanNs":10,"lastNs":8,"longestNs":13}},"diskFull":true,\
+                "write":{"count":5,"totalNs":50,"meanNs":10,"lastNs":9,"longestNs":20,"recentNs":9000},\
+                "commit":{"count":6,"totalNs":66,"meanNs":11,"lastNs":11,"longestNs":12,"recentNs":11000},\
+                "apply":{"count":0,"totalNs":0,"meanNs":null,"lastNs":0,"longestNs":0,"recentNs":null},\
+                "read":{"count":7,"totalNs":70,"meanNs":10,"lastNs":8,"longestNs":13,"recentNs":8000}},"diskFull":true,\
                 "halt":{"index":10,"reason":"y"},"failure":"x",\
                 "members":[\
                 {"id":1,"role":"leader","address":"unix:1","matchIndex":11,"state":"self","lastContactMs":0,\
@@ -58,14 +58,14 @@ struct OutputTests {
                 """)
     }
 
-    @Test("The second table shows waiting requests, and mean times with suitable units")
+    @Test("The second table shows waiting requests, and recent times with suitable units")
     func loadTable() throws {
         let report = try Self.report()
         #expect(
             report.loadTable == """
 
                 NODE  PURGED  PENDING  INBOX  READS  WRITES  MACHINE  WRITE  COMMIT  APPLY  READ  ROUNDTRIP
-                1     4       6        1      2      3       4        0us    0us     -      0us   2:250us
+                1     4       6        1      2      3       4        9us    11us    -      8us   2:250us
 
                 """)
         let times: [UInt64?] = [nil, 99, 100, 8_190, 999_999, 1_000_000, 1_460_000, 2_500_000_000, .max]

@@ -121,6 +121,7 @@ extension ByteWriter {
     fileprivate mutating func write(_ latency: RaftStatus.Latency) {
         write(latency.count)
         for duration in [latency.total, latency.last, latency.longest] { write(duration.nanoseconds) }
+        write(latency.recent?.nanoseconds ?? .max)
     }
 }
 
@@ -157,6 +158,6 @@ extension ByteReader {
     fileprivate mutating func readLatency() throws(WireError) -> RaftStatus.Latency {
         RaftStatus.Latency(
             count: try read(), total: .nanoseconds(try read(UInt64.self)), last: .nanoseconds(try read(UInt64.self)),
-            longest: .nanoseconds(try read(UInt64.self)))
+            longest: .nanoseconds(try read(UInt64.self)), recent: try readDuration())
     }
 }

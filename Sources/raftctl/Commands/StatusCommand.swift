@@ -8,8 +8,9 @@ struct StatusCommand: AsyncParsableCommand {
         commandName: "status", abstract: "Shows the status of the nodes.",
         discussion: """
             The first table has a line for every endpoint, and for the leader. The second table shows the lengths of \
-            queues in each node, and average times: for a disk write (WRITE), from append to commit (COMMIT), in the \
-            state machine (APPLY), until a read can start (READ), and to each peer and back (ROUNDTRIP).
+            queues in each node, and mean times of the last five seconds: for a disk write (WRITE), from append to \
+            commit (COMMIT), in the state machine (APPLY), and until a read can start (READ). ROUNDTRIP is the last \
+            time to each peer and back.
 
             With --output json, the command prints one object: for a single endpoint, the status of that node; \
             otherwise that of the leader, or of the first node that answers.

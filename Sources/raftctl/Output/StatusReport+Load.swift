@@ -4,7 +4,7 @@ import RaftMembership
 
 // Queue lengths and latencies of the nodes.
 extension StatusReport {
-    /// A table with a row for each node that answered. Empty if none did. Times are means since the node's start.
+    /// A table with a row for each node that answered. Empty if none did. Times are means of the last seconds.
     var loadTable: String {
         guard !answers.isEmpty else { return "" }
         var table = TextTable(
@@ -17,7 +17,7 @@ extension StatusReport {
             let kinds = [latencies.write, latencies.commit, latencies.apply, latencies.read]
             var cells = ["\(status.member.id)", "\(status.purgedIndex)", "\(status.pendingProposals)"]
             cells += depths.map { "\($0)" }
-            cells += kinds.map { Self.time($0.mean) }
+            cells += kinds.map { Self.time($0.recent) }
             cells.append(Self.roundTrips(status))
             table.add(cells)
         }
@@ -63,6 +63,7 @@ extension JSON {
                 ("count", .number(latency.count)), ("totalNs", .number(latency.total.nanoseconds)),
                 ("meanNs", .number(latency.mean?.nanoseconds)), ("lastNs", .number(latency.last.nanoseconds)),
                 ("longestNs", .number(latency.longest.nanoseconds)),
+                ("recentNs", .number(latency.recent?.nanoseconds)),
             ])
         }
         return .object([

@@ -52,7 +52,8 @@ enum Samples {
 
     private static func latency(_ count: UInt64, total: Int, last: Int, longest: Int) -> RaftStatus.Latency {
         RaftStatus.Latency(
-            count: count, total: .nanoseconds(total), last: .nanoseconds(last), longest: .nanoseconds(longest))
+            count: count, total: .nanoseconds(total), last: .nanoseconds(last), longest: .nanoseconds(longest),
+            recent: .microseconds(last))
     }
 
     /// The data of a backup with three chunks. The last one is shorter.
