@@ -11,6 +11,8 @@ package enum TCPOptions {
         let options: [(level: CInt, name: CInt, value: SocketOptionValue)] = [
             (CInt(IPPROTO_TCP), TCP_NODELAY, 1),
             (CInt(IPPROTO_TCP), TCP_USER_TIMEOUT, userTimeout),
+            // Data that cannot be sent yet stays in our queue, where heartbeats overtake it (rule P6).
+            (CInt(IPPROTO_TCP), TCP_NOTSENT_LOWAT, 64 << 10),
             // These find an idle connection whose other end is gone.
             (SOL_SOCKET, SO_KEEPALIVE, 1),
             (CInt(IPPROTO_TCP), TCP_KEEPIDLE, 3),

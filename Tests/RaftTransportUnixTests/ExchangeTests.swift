@@ -136,16 +136,14 @@ struct ExchangeTests {
     @Test("A heartbeat overtakes megabytes of entries that a slow peer has not read yet (P6)")
     func overtaking() async throws {
         let directory = try TemporaryDirectory()
-        var options = UnixTransportOptions()
-        options.connections.writeBytes = 256 << 10
-        let one = try await TestNode.start(1, on: directory.socket("one"), options: options)
+        let one = try await TestNode.start(1, on: directory.socket("one"))
         let nonMember = Member(id: 9, incarnation: 4)
         let peer = try RawPeer(to: directory.socket("one"))
         _ = try #require(try peer.greet(as: nonMember, expecting: 1))
         #expect(await eventually { one.recorder.connected.contains { $0.member == nonMember } })
         try await one.send(
             (1...128).map { Samples.entries(from: one.member, to: nonMember, sequence: $0, size: 64 << 10) })
-        // The socket is full now, and the receiver does not read.
+        // The window is full now, and the receiver does not read.
         try await one.send([Samples.heartbeat(from: one.member, to: nonMember, round: 1000)])
         var position = 0
         var found: Int?
@@ -154,7 +152,7 @@ struct ExchangeTests {
             if envelope.isUrgent { found = position }
             position += 1
         }
-        #expect(try #require(found) < 32, "only the bytes in the socket's buffer may come before it")
+        #expect(try #require(found) == 0, "only the smallest window may come before it")
         await one.stop()
     }
 

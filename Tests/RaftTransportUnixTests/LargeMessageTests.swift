@@ -18,6 +18,7 @@ struct LargeMessageTests {
         let next = Samples.entries(from: one, to: one, sequence: 2, size: 100)
         let heartbeat = Samples.heartbeat(from: one, to: one)
         var queue = OutboundQueue(urgentBytes: 1 << 20, bulkBytes: 64 << 20)
+        queue.window = nil
         var areQueued = queue.append(large) && queue.append(next)
         var buffer = ByteBuffer()
         var taken = queue.take(into: &buffer, limit: 1)
@@ -43,14 +44,6 @@ struct LargeMessageTests {
         #expect(joined == large)
     }
 
-    @Test("A request of the standard size stays in one frame")
-    func standardSize() {
-        let request = Samples.entries(from: one, to: one, sequence: 1, size: RaftOptions().maximumRequestBytes)
-        #expect(!EnvelopePieces.areNeeded(for: request))
-        let larger = Samples.entries(from: one, to: one, sequence: 1, size: FrameLayout.maximumLength)
-        #expect(EnvelopePieces.areNeeded(for: larger))
-    }
-
     @Test("A heartbeat overtakes a large entry that is being sent (P6)")
     func overtaking() async throws {
         let directory = try TemporaryDirectory()
@@ -58,13 +51,13 @@ struct LargeMessageTests {
         let peer = try RawPeer(to: directory.socket("one"))
         _ = try #require(try peer.greet(as: nonMember, expecting: 1))
         #expect(await eventually { node.recorder.connected.contains { $0.member == nonMember } })
-        try await node.send([Samples.entries(from: node.member, to: nonMember, sequence: 1, size: 16 << 20)])
-        // The socket is full now, and the receiver does not read.
+        try await node.send([Samples.entries(from: node.member, to: nonMember, sequence: 1, size: 1 << 20)])
+        // The window is full now, and the receiver does not read.
         try await node.send([Samples.heartbeat(from: node.member, to: nonMember, round: 2)])
         var kinds: [FrameKind] = []
         while kinds.last != .lastPiece { kinds.append(try #require(try peer.readFrame()).kind) }
         let position = try #require(kinds.firstIndex(of: .envelope))
-        #expect(position <= 4 && kinds.count == 18, "\(kinds.map(\.rawValue))")
+        #expect(position <= 4, "only the smallest window may come before it")
         await node.stop()
     }
 

@@ -25,6 +25,7 @@ struct OutboundQueueTests {
     @Test("Frames are sent in order, however many wait, and the total size is correct")
     func order() {
         var queue = OutboundQueue(urgentBytes: 1 << 20, bulkBytes: 64 << 20)
+        queue.window = nil
         var taken = 0
         for number in 0..<5000 as Range<UInt64> {
             let isQueued = queue.append(envelope(batch(LogIndex(number + 1))))
@@ -47,6 +48,7 @@ struct OutboundQueueTests {
     @Test("The memory of sent frames is freed, even if others still wait")
     func memory() {
         var queue = OutboundQueue(urgentBytes: 1 << 20, bulkBytes: 64 << 20)
+        queue.window = nil
         weak var storage: EntryBatch.Storage?
         do {
             let first = batch(1)

@@ -7,7 +7,7 @@ package struct ConnectionOptions: Sendable {
     /// The bytes of other messages that may wait for one connection.
     package var urgentQueueBytes = 4 << 20
     /// The bytes that are written at a time: a heartbeat waits no longer than for these (rule P6).
-    package var writeBytes = 1 << 20
+    package var writeBytes = 128 << 10
     /// The number of connections from other nodes that are open at a time.
     package var maximumConnections = 1024
     /// The time from the start of a connection to the other end's greeting.

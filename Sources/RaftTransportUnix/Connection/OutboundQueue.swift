@@ -47,6 +47,10 @@ struct OutboundQueue {
     private var bulk: Queue
     /// The rest of the first bulk envelope, when some of its pieces were taken.
     private var pieces: EnvelopePieces?
+    /// The limit for bulk data on its way; nil for none.
+    var window: SendWindow? = SendWindow()
+    /// The number of the other end's last checkpoint, until the receipt for it is sent.
+    var owedReceipt: UInt64?
 
     init(urgentBytes: Int, bulkBytes: Int, broken: MutationSwitch = MutationSwitch()) {
         let isBounded = !broken.breaks(.unboundedQueue)
@@ -55,6 +59,8 @@ struct OutboundQueue {
     }
 
     var isEmpty: Bool { urgent.isEmpty && bulk.isEmpty }
+    /// Whether `take` has a frame to give.
+    var hasFrame: Bool { !urgent.isEmpty || owedReceipt != nil || !bulk.isEmpty && window?.allowsSending != false }
     var count: Int { urgent.count + bulk.count }
     /// The size of all frames, or a little more.
     var bytes: Int { urgent.bytes + bulk.bytes }
@@ -66,15 +72,25 @@ struct OutboundQueue {
     }
 
     /// Moves frames into `buffer` until it holds `limit` bytes or more. Urgent ones go first, also between the pieces
-    /// of a large envelope.
+    /// of a large envelope. Bulk data stays if the window is full.
+    /// - Parameter now: Returns the time. Called only for a checkpoint.
     /// - Returns: The number of envelopes that have left the queue.
-    mutating func take(into buffer: inout ByteBuffer, limit: Int) -> Int {
+    mutating func take(into buffer: inout ByteBuffer, limit: Int, now: () -> NIODeadline = { .now() }) -> Int {
+        if let owedReceipt { FrameEncoder.append(.receipt, number: owedReceipt, to: &buffer) }
+        owedReceipt = nil
         var count = 0
         while buffer.readableBytes < limit {
             if let envelope = urgent.takeFirst() {
                 FrameEncoder.append(envelope, to: &buffer)
-            } else if let envelope = bulk.first {
-                guard appendBulk(envelope, to: &buffer) else { continue }
+            } else if window?.allowsSending != false, let envelope = bulk.first {
+                if window?.isCheckpointDue == true, let number = window?.addCheckpoint(at: now()) {
+                    FrameEncoder.append(.checkpoint, number: number, to: &buffer)
+                    continue
+                }
+                let start = buffer.writerIndex
+                let isWhole = appendBulk(envelope, to: &buffer)
+                window?.countSent(bytes: buffer.writerIndex - start)
+                guard isWhole else { continue }
                 _ = bulk.takeFirst()
             } else {
                 break
@@ -87,12 +103,13 @@ struct OutboundQueue {
     /// Appends the frame of the first bulk envelope, or of its next piece.
     /// - Returns: Whether the whole envelope was appended.
     private mutating func appendBulk(_ envelope: Envelope, to buffer: inout ByteBuffer) -> Bool {
-        guard pieces != nil || EnvelopePieces.areNeeded(for: envelope) else {
+        let limit = window?.frameBytes ?? FrameLayout.pieceSize
+        guard pieces != nil || FrameEncoder.estimatedSize(of: envelope) > limit else {
             FrameEncoder.append(envelope, to: &buffer)
             return true
         }
         var rest = pieces ?? EnvelopePieces(envelope)
-        let isLast = rest.appendNext(to: &buffer)
+        let isLast = rest.appendNext(atMost: limit, to: &buffer)
         pieces = isLast ? nil : rest
         return isLast
     }

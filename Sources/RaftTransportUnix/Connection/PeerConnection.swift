@@ -138,6 +138,7 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
         if isDecoding { return }
         decoder.releaseIfEmpty()
         deliver()
+        if outbound.hasFrame { flush() }
         context.fireChannelReadComplete()
     }
 
@@ -209,6 +210,10 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
             peers.refusedByPeer(self, refusal)
             close()
         case (.open, .envelope): try receivedEnvelope(body)
+        case (.open, .checkpoint): outbound.owedReceipt = try Self.number(in: body)
+        case (.open, .receipt):
+            let (number, now) = (try Self.number(in: body), peers.eventLoop.now)
+            outbound.window?.confirm(number, at: now)
         case (.open, .reconnect) where isOutgoing: peers.renew(self)
         // Formation messages, the only ones without a common cluster, are small (rule M9).
         case (.open, .piece) where isShared, (.open, .lastPiece) where isShared:
@@ -220,6 +225,13 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
             throw isOutgoing ? FrameError.clientAddress : FrameError.unexpected(kind)
         default: throw FrameError.unexpected(kind)
         }
+    }
+
+    private static func number(in body: UnsafeRawBufferPointer) throws -> UInt64 {
+        var reader = ByteReader(body)
+        let number: UInt64 = try reader.read()
+        try reader.finish()
+        return number
     }
 
     private func receivedHello(_ body: UnsafeRawBufferPointer) throws {
@@ -303,14 +315,14 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
         return outbound.append(envelope)
     }
 
-    /// Writes what waits, as long as the channel takes it. The rest stays in the queue, where urgent messages can still
-    /// overtake it, until the channel is writable again.
+    /// Writes what waits, as long as the channel and the window take it. The rest stays in the queue, where urgent
+    /// messages can still overtake it.
     func flush() {
         // A write that changes the writability calls this function again.
         guard phase == .open, !isFlushing, let context else { return }
         isFlushing = true
         defer { isFlushing = false }
-        while !outbound.isEmpty, context.channel.isWritable {
+        while outbound.hasFrame, context.channel.isWritable {
             write(limit: peers.options.writeBytes, context, nil)
         }
         guard isClosing, !isLeftToPeer, outbound.isEmpty else { return }
@@ -327,7 +339,7 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
         } else {
             writeBuffer.clear(minimumCapacity: wanted)
         }
-        let count = outbound.take(into: &writeBuffer, limit: limit)
+        let count = outbound.take(into: &writeBuffer, limit: limit) { context.eventLoop.now }
         peers.counters.countWrite(of: count, bytes: writeBuffer.readableBytes)
         context.writeAndFlush(NIOAny(writeBuffer), promise: promise)
     }
@@ -341,6 +353,8 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
         guard phase == .open, let context else { return close() }
         guard !isClosing else { return }
         isClosing = true
+        // Receipts may not be read any more.
+        outbound.window = nil
         self.isLeftToPeer = isLeftToPeer
         // A peer that does not read any more cannot keep it open.
         let timeout = TimeAmount(peers.options.handshakeTimeout)

@@ -12,16 +12,11 @@ struct EnvelopePieces {
         (head, entries) = MessageCodec.encode(envelope)
     }
 
-    /// Returns whether `envelope` is too large for one frame.
-    static func areNeeded(for envelope: Envelope) -> Bool {
-        FrameEncoder.estimatedSize(of: envelope) > FrameLayout.maximumLength
-    }
-
-    /// Appends a frame with the next piece.
+    /// Appends a frame with the next piece, of at most `limit` bytes.
     /// - Returns: Whether it was the last one.
-    mutating func appendNext(to buffer: inout ByteBuffer) -> Bool {
+    mutating func appendNext(atMost limit: Int, to buffer: inout ByteBuffer) -> Bool {
         let size = head.count + entries.byteCount
-        let end = min(sent + FrameLayout.pieceSize, size)
+        let end = min(sent + limit, size)
         FrameEncoder.appendFrame(
             end == size ? .lastPiece : .piece, to: &buffer, maximumSize: end - sent
         ) { writer in

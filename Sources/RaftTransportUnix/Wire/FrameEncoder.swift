@@ -10,10 +10,9 @@ enum FrameLayout {
     static let minimumLength = 5
     /// The largest length of a hello or a refusal.
     static let maximumHandshakeLength = 4096
-    /// The largest length of any other frame: an envelope with 1 MiB of entries fits. Larger envelopes are sent in
-    /// pieces.
+    /// The largest length of any other frame. Larger envelopes are sent in pieces.
     static let maximumLength = pieceSize + 4096
-    /// The bytes of each piece of an envelope, except the last one.
+    /// The size of the largest piece of an envelope.
     static let pieceSize = 1 << 20
 }
 
@@ -29,6 +28,10 @@ enum FrameEncoder {
 
     static func append(_ kind: FrameKind, _ body: [UInt8], to buffer: inout ByteBuffer) {
         appendFrame(kind, to: &buffer, maximumSize: body.count) { $0.write(body) }
+    }
+
+    static func append(_ kind: FrameKind, number: UInt64, to buffer: inout ByteBuffer) {
+        appendFrame(kind, to: &buffer, maximumSize: 8) { $0.write(number) }
     }
 
     static func append(_ envelope: Envelope, to buffer: inout ByteBuffer) {

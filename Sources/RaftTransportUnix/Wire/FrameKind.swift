@@ -14,4 +14,8 @@ struct FrameKind: RawRepresentable, Hashable, Sendable {
     static let lastPiece = FrameKind(rawValue: 5)
     /// Asks the node that has made the connection to make another one and to close this one. Has no body.
     static let reconnect = FrameKind(rawValue: 6)
+    /// Asks for a receipt when everything before this frame has arrived. The body is a number (`SendWindow`).
+    static let checkpoint = FrameKind(rawValue: 7)
+    /// The answer to a checkpoint, with its number.
+    static let receipt = FrameKind(rawValue: 8)
 }

@@ -9,6 +9,7 @@ package enum PeerFrames {
         case refusal
         case envelope(Envelope)
         case piece
+        case checkpoint
     }
 
     /// Returns a greeting for `node`.
@@ -43,6 +44,7 @@ package enum PeerFrames {
             case .refusal: .refusal
             case .envelope: .envelope(try MessageCodec.decode(body))
             case .piece, .lastPiece: .piece
+            case .checkpoint, .receipt: .checkpoint
             default: throw FrameError.unexpected(kind)
             }
         }

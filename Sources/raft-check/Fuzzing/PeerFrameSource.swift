@@ -97,7 +97,7 @@ struct PeerFrameSource: FrameSource {
         case .refusal: .costsElection
         case .hello(let identity): identity.member.id <= 3 ? .costsElection : .harmless
         case .envelope(let envelope): envelope.from.id <= 3 ? .harmful : consequence(of: envelope.message)
-        case .piece: .harmless
+        case .piece, .checkpoint: .harmless
         }
     }
 

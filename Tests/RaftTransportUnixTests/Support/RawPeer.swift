@@ -10,6 +10,7 @@ import RaftSockets
 final class RawPeer {
     private var descriptor: CInt
     private var decoder = FrameDecoder(maximumLength: 16 << 20)
+    private var pieces: [UInt8] = []
 
     /// Connects to a Unix domain socket.
     init(to text: String) throws {
@@ -45,19 +46,31 @@ final class RawPeer {
         write(Array(buffer.readableBytesView))
     }
 
-    /// Returns the next frame; nil at the end of the stream or after the time limit.
+    /// Returns the next frame, after answering checkpoints; nil at the end of the stream or after the time limit.
     func readFrame() throws -> (kind: FrameKind, body: [UInt8])? {
         while true {
-            if let frame = try decoder.next({ (kind: $0, body: Array($1)) }) { return frame }
+            while let frame = try decoder.next({ (kind: $0, body: Array($1)) }) {
+                guard frame.kind == .checkpoint else { return frame }
+                write { FrameEncoder.append(.receipt, frame.body, to: &$0) }
+            }
             guard let bytes = read() else { return nil }
             decoder.append(ByteBuffer(bytes: bytes))
         }
     }
 
     func readEnvelope() throws -> Envelope? {
-        guard let frame = try readFrame() else { return nil }
-        guard frame.kind == .envelope else { throw TestFailure("a frame of kind \(frame.kind.rawValue) came") }
-        return try frame.body.withUnsafeBytes { try MessageCodec.decode($0) }
+        while var frame = try readFrame() {
+            switch frame.kind {
+            case .piece:
+                pieces += frame.body
+                continue
+            case .lastPiece: (frame.body, pieces) = (pieces + frame.body, [])
+            case .envelope: break
+            default: throw TestFailure("a frame of kind \(frame.kind.rawValue) came")
+            }
+            return try frame.body.withUnsafeBytes { try MessageCodec.decode($0) }
+        }
+        return nil
     }
 
     /// Returns whether the other side closes the connection. Ignores all frames before.
