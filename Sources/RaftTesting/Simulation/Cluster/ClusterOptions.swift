@@ -16,6 +16,8 @@ public struct ClusterOptions: Sendable {
     public var loss: UInt64 = 0
     public var duplication: UInt64 = 0
     public var stragglers: UInt64 = 0
+    /// The bytes of entries and snapshots that one node can send to another in a second; 0 for no limit.
+    public var bandwidth: UInt64 = 0
     /// The time from the submission of a write until it is durable.
     public var diskDelay: ClosedRange<UInt64> = 50_000...3_000_000
     public var applyDelay: ClosedRange<UInt64> = 10_000...500_000
@@ -35,6 +37,6 @@ public struct ClusterOptions: Sendable {
 
     var weather: SimulatedNetwork.Weather {
         SimulatedNetwork.Weather(
-            delay: networkDelay, loss: loss, duplication: duplication, stragglers: stragglers)
+            delay: networkDelay, loss: loss, duplication: duplication, stragglers: stragglers, bandwidth: bandwidth)
     }
 }

@@ -152,5 +152,6 @@ extension ClusterOptions {
         raft.sessionTimeout = .seconds(random.pick([3600, 60, 20, 5, 1]))
         raft.maximumSessions = random.pick([4096, 4096, 4096, 2, 1])
         raft.sessionResults = random.pick([1024, 1024, 2, 1])
+        bandwidth = random.pick([0, 0, 0, 0, 1_000_000, 100_000])
     }
 }

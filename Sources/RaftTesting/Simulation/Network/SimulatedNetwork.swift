@@ -17,7 +17,7 @@ final class Delivery {
     }
 }
 
-/// A network that loses, duplicates, delays and reorders messages, with cut and clogged links.
+/// A network that loses, duplicates, delays and reorders messages, with cut, clogged and narrow links.
 final class SimulatedNetwork {
     struct Weather: Sendable {
         /// The delay of a message, in nanoseconds.
@@ -27,6 +27,8 @@ final class SimulatedNetwork {
         var duplication: UInt64 = 0
         /// The probability, in thousandths, that a message takes up to a hundred times as long.
         var stragglers: UInt64 = 0
+        /// The bytes per second that each link carries; 0 for no limit.
+        var bandwidth: UInt64 = 0
     }
 
     private struct Link {
@@ -34,6 +36,8 @@ final class SimulatedNetwork {
         var extraDelay: UInt64 = 0
         /// The time until which no message arrives. All of them arrive then.
         var cloggedUntil: Instant?
+        /// The time when a narrow link has carried the entries and chunks that were sent so far.
+        var busyUntil = Instant.origin
         /// The random source for the network's decisions.
         var random: SeededRandom
     }
@@ -84,6 +88,14 @@ final class SimulatedNetwork {
     }
 
     private func transmit(_ delivery: Delivery, on link: inout Link) {
+        var departure = world.now
+        // As in a transport, urgent messages overtake the others, which wait in a bounded queue (rule P6).
+        if weather.bandwidth > 0, !delivery.envelope.isUrgent {
+            guard link.busyUntil < world.now + 60_000_000_000 else { return lose(delivery.envelope, .messageLost) }
+            let bytes = UInt64(MessageCodec.maximumSize(of: delivery.envelope))
+            link.busyUntil = max(link.busyUntil, world.now) + bytes * 1_000_000_000 / weather.bandwidth
+            departure = link.busyUntil
+        }
         let copies = link.random.chance(weather.duplication) ? 2 : 1
         if copies == 2 { world.coverage.add(.messageDoubled) }
         for _ in 0..<copies {
@@ -92,7 +104,7 @@ final class SimulatedNetwork {
                 delay *= link.random.next(in: 1...100)
                 world.coverage.add(.messageLate)
             }
-            var at = world.now + delay
+            var at = departure + delay
             if let until = link.cloggedUntil, until > at {
                 at = until + link.random.next(in: 0...1_000_000)
                 world.coverage.add(.messageClogged)
