@@ -114,8 +114,8 @@ extension RaftEngine {
         if transfer != nil { advanceTransfer() }
     }
 
-    /// Detects lost requests, and sends their entries again. A slow disk does not look like a loss, because the
-    /// accepted index rises as soon as a request arrives.
+    /// Finds out whether requests were lost. A slow disk does not look like a loss, because the accepted index rises as
+    /// soon as a request arrives.
     private mutating func noticeLoss(_ slot: Int, accepted: LogIndex) {
         let isWaiting = accepted < peers[slot].nextIndex.previous
         if accepted > peers[slot].acceptedIndex || !isWaiting {
@@ -127,11 +127,14 @@ extension RaftEngine {
             peers[slot].times.stalledSince = now
             return
         }
-        // A large entry on a slow link can take longer than this timeout, so the timeout doubles with each loss.
         let timeout = max(peers[slot].times.lossTimeout, options.electionTimeout.lowerBound)
         guard now - since >= timeout + roundTrip(to: slot) else { return }
         peers[slot].times.lossTimeout = min(2 * timeout, 16 * options.electionTimeout.upperBound)
-        restart(slot, from: accepted.next)
+        peers[slot].times.stalledSince = nil
+        // The entries may only be slow, and copies would make a narrow link slower still. An empty request follows them
+        // instead. If they were lost, the peer answers it with a conflict (rule P9).
+        if peers[slot].nextIndex.previous < log.base.index { return restart(slot, from: accepted.next) }
+        sendRequest(.empty, to: slot)
     }
 
     /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an

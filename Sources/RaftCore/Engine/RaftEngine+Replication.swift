@@ -160,7 +160,7 @@ extension RaftEngine {
         return !peers[slot].isWitness
     }
 
-    private mutating func sendRequest(_ entries: EntryBatch, to slot: Int) {
+    mutating func sendRequest(_ entries: EntryBatch, to slot: Int) {
         let batch = getsBodies(slot) ? entries : entries.withoutBodies()
         let previous = peers[slot].nextIndex.previous
         guard let previousTerm = log.terms.term(at: previous) else { return }
@@ -175,7 +175,7 @@ extension RaftEngine {
 
     /// Starts a new stream with one request, whose answer shows up to which point the logs agree. A peer that does not
     /// answer gets one probe at a time, at growing intervals (rule P5).
-    private mutating func probe(_ slot: Int) {
+    private mutating func probe(_ slot: Int, withEntries: Bool = true) {
         beginStream(slot)
         peers[slot].isProbing = true
         peers[slot].probesOwnMatch =
@@ -187,6 +187,9 @@ extension RaftEngine {
         // The peer may not know yet that it belongs to the cluster (rule M9).
         if peers[slot].matchIndex == .zero, let cluster = hard.cluster {
             send(.adopt(Adopt(cluster: cluster)), to: peers[slot].member)
+        }
+        guard withEntries || peers[slot].nextIndex.previous < log.base.index else {
+            return sendRequest(.empty, to: slot)
         }
         _ = sendEntries(to: slot, mayBeEmpty: true)
     }
@@ -290,7 +293,8 @@ extension RaftEngine {
         for slot in progress.indices where now >= peers[slot].times.probeAgain {
             if peers[slot].isProbing {
                 peers[slot].isProbing = false
-                replicate(to: slot)
+                // The entries of the last probe may still be on their way (rule P9). New ones test a full disk.
+                if !peers[slot].isSuspect, !peers[slot].isReading { probe(slot, withEntries: peers[slot].lacksRoom) }
             } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
                 offerSnapshot(to: slot)
             }

@@ -31,8 +31,7 @@ package struct Times: Sendable {
         var probeAgain = Instant.origin
         /// The time to wait for an answer to a probe. It doubles with each unanswered probe (rule P5).
         var probeBackoff: UInt64 = 0
-        /// The time to wait before entries count as lost. It doubles with each detected loss until the peer makes
-        /// progress.
+        /// The time to wait before the leader asks whether entries were lost. It doubles until the peer makes progress.
         var lossTimeout: UInt64 = 0
         /// The time since which the peer has reported the same accepted index although more entries were sent.
         var stalledSince: Instant?

@@ -59,7 +59,11 @@ struct DepartureTests {
             appends += leader.beat([2]).appends(to: 3)
             appends += leader.answerHeartbeat(3, accepted: held).appends(to: 3)
         }
-        #expect(appends.contains { $0.previous.index == held })
+        let question = try #require(appends.last)
+        let hint = try LogID(term: #require(leader.engine.log.terms.term(at: held)), index: held)
+        let reply = AppendReply(
+            term: question.term, stream: question.stream, sequence: question.sequence, outcome: .conflict(hint: hint))
+        #expect(leader.receive(.appendReply(reply), from: 3).appends(to: 3).contains { $0.previous.index == held })
     }
 
     @Test("A leader gives up a removed member that does not answer (M6)")

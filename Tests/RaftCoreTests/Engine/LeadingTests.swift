@@ -238,7 +238,7 @@ struct LeadingTests {
         if each <= 2 { #expect(probes < 30) }
     }
 
-    @Test("Lost entries are sent again once the peer says that they did not arrive (P4, P5)")
+    @Test("Lost entries are sent again once the peer says that they did not arrive (P4, P9)")
     func lossIsNoticed() throws {
         var leader = try TestEngine()
         leader.lead()
@@ -255,7 +255,13 @@ struct LeadingTests {
                 ).appends(to: 2)
             }
         }
-        #expect(again.first?.entries.count == 1)
+        // The entry may only be slow, so the leader asks first.
+        let question = try #require(again.first)
+        #expect(question.entries.isEmpty && question.previous == leader.engine.log.last)
+        let reply = AppendReply(
+            term: 2, stream: question.stream, sequence: question.sequence,
+            outcome: .conflict(hint: TestEngine.id(2, 2)))
+        #expect(leader.receive(.appendReply(reply), from: 2).appends(to: 2).first?.entries.count == 1)
     }
 
     @Test("Proposals over the limit are refused as overloaded, but a no-op is not (P8)")
