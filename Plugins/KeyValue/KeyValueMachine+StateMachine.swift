@@ -1,6 +1,9 @@
 public import RaftCore
 
 extension KeyValueMachine: StateMachine {
+    /// The name that a cluster records: `keyvalue`.
+    public static var name: String { "keyvalue" }
+
     /// Always true, because a command takes only about a microsecond.
     public var isInline: Bool { true }
 

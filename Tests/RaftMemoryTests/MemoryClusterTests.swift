@@ -229,6 +229,22 @@ struct MemoryClusterTests {
         await node.shutdown()
     }
 
+    @Test("A node does not start on the data of another state machine (C10)")
+    func otherStateMachine() async throws {
+        struct Other: StateMachine {
+            mutating func apply(_ command: Int) -> Int { 0 }
+        }
+        let storage = StorageProvider.memory(MemoryStorage())
+        let node = try await Raft.start(
+            Register(), as: 1, storage: storage, transport: .memory("1", on: MemoryNetwork()))
+        try await node.bootstrap([1: "memory:1"])
+        await node.shutdown()
+        let error = await #expect(throws: StorageError.self) {
+            _ = try await Raft.start(Other(), as: 1, storage: storage, transport: .memory("1", on: MemoryNetwork()))
+        }
+        #expect(error?.message.contains("'Register', and this node has 'Other'") == true)
+    }
+
     @Test("A name that is in use cannot be taken, and its owner keeps it")
     func occupiedName() async throws {
         let cluster = Cluster(size: 1)

@@ -91,6 +91,7 @@ struct SnapshotCallsTests {
 
     /// A later release. Its new property is not optional, so it cannot read the snapshots of `Till`.
     private struct DefectiveTill: StateMachine, Codable {
+        static var name: String { "Till" }
         private(set) var total = 0
         private(set) var sales = 0
         mutating func apply(_ command: Int) -> Int {

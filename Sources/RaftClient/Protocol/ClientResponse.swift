@@ -11,7 +11,7 @@ package struct ClientResponse: Hashable, Sendable {
         case output([UInt8], LogIndex)
         case error(RaftError)
         indirect case status(RaftStatus)
-        case members(Membership)
+        indirect case members(Membership)
         case formed(ClusterID)
         /// The new leader after a transfer.
         case leads(NodeID)

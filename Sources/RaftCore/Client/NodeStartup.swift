@@ -9,6 +9,8 @@ package struct NodeStartup: Sendable {
     package var tracer = RaftTracer.silent
     /// The progress counters, which count from the first step of opening the storage on.
     package var liveness = LivenessCounters()
+    /// The versions of this program, with the name of its state machine.
+    var versions = Versions.first
 
     /// Creates the inputs for a start.
     /// - Parameter clusterName: The operator's name for the cluster.
@@ -167,6 +169,10 @@ package struct NodeStartup: Sendable {
                 liveness.recovered()
             }
             try Self.checkConsistency(recovered)
+            let logged = recovered.configurations.last ?? recovered.snapshot?.configuration
+            if let mismatch = logged?.membership.versions.mismatch(with: versions, of: "this node") {
+                throw StorageError(.foreign, mismatch)
+            }
             try Self.checkForOtherMembers(recovered, node)
             var hardState: HardState
             if let amnesia = recovered.amnesia {

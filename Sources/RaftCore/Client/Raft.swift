@@ -40,7 +40,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         driver = Driver(
             engine: RaftEngine(
                 options: startup.options, group: .first, hardState: opened.hardState, recovered: recovered,
-                versions: Versions(machine: release.version), seed: environment.random()),
+                versions: release.versions, seed: environment.random()),
             environment: environment, transport: transport, storage: opened.storage, storageQueue: storageQueue,
             clusterName: startup.clusterName, clientAddresses: startup.options.clientAddresses,
             tracer: startup.tracer, pulse: startup.liveness,
@@ -110,6 +110,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     ) async throws -> Raft {
         var startup = startup
         startup.tracer = startup.tracer.with(.node(startup.node.rawValue)).scoped(to: "core")
+        startup.versions = MachineRelease(of: machine).versions
         let (transport, environment) = try transport.make(
             TransportContext(
                 node: startup.node, tracer: startup.tracer.scoped(to: "transport"),

@@ -15,8 +15,7 @@ extension MachineApplier {
     /// Uses the version of this configuration from now on.
     /// - Throws: `FailedCommand` if this release does not know the version. The machine then halts (rule C11).
     func useVersion(of membership: Membership) throws(FailedCommand) {
-        let version = membership.machineVersion
-        if let obstacle = release.obstacle(to: version) { throw FailedCommand(reason: obstacle, proposal: nil) }
-        state.version = version
+        if let obstacle = release.obstacle(to: membership) { throw FailedCommand(reason: obstacle, proposal: nil) }
+        state.version = membership.machineVersion
     }
 }

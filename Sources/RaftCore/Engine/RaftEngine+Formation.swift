@@ -148,6 +148,10 @@ extension RaftEngine {
                     + "cluster is given up, remove the data and the mark of node \(sender.id)")
             return
         }
+        if let mismatch = knownVersions.mismatch(with: answer.versions, of: "node \(sender.id)"), formation.isInitiator
+        {
+            return refuseFormation("cannot form a cluster: \(mismatch)")
+        }
         guard formation.isInitiator else { return }
         formation.answers.removeAll { $0.id == sender.id }
         formation.answers.append(sender)

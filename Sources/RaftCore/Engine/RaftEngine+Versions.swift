@@ -34,6 +34,7 @@ extension RaftEngine {
     /// Returns the reason why a node that knows only these versions cannot be added; nil if it can.
     func obstacle(toAdding id: NodeID, with known: Versions, isWitness: Bool) -> String? {
         let used = membership.versions
+        if let mismatch = used.mismatch(with: known, of: "node \(id)") { return mismatch }
         if known.features < used.features {
             return "the cluster uses feature level \(used.features) of the log, and node \(id) knows only level "
                 + "\(known.features): upgrade it first"

@@ -1,8 +1,9 @@
-import RaftMembership
+package import RaftMembership
 
 /// The highest version that a release of a machine knows, and the version of each command.
 package struct MachineRelease: Sendable {
     package let version: Int
+    private var name = ""
     /// Decodes a command, and returns the version that it needs (rule C9).
     package let versionOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> Int
 
@@ -12,9 +13,22 @@ package struct MachineRelease: Sendable {
     }
 
     package init<Machine: StateMachine>(of machine: Machine) {
-        self =
-            (machine as? any MachineWrapper)?.release
-            ?? MachineRelease(version: Machine.version) { try Machine.version(ofEncoded: $0) }
+        if let wrapper = machine as? any MachineWrapper {
+            self = wrapper.release
+            return
+        }
+        self = MachineRelease(version: Machine.version) { try Machine.version(ofEncoded: $0) }
+        var scalars = Machine.name.unicodeScalars
+        while String(scalars).utf8.count > MembershipCodec.maximumNameBytes { scalars.removeLast() }
+        name = String(scalars)
+    }
+
+    /// The versions that this release knows, with the name of the state machine.
+    package var versions: Versions { Versions(machine: version, name: name) }
+
+    /// Returns the reason why this release cannot apply the entries of this configuration; nil if it can (rule C10).
+    func obstacle(to membership: Membership) -> String? {
+        membership.versions.mismatch(with: versions, of: "this node") ?? obstacle(to: membership.machineVersion)
     }
 
     /// Returns the reason why this release cannot apply entries while the cluster uses version `used`; nil if it can

@@ -54,6 +54,12 @@ public protocol StateMachine: Sendable {
 
     // MARK: Versions
 
+    /// The name that tells this state machine from others. Default: the name of its type, without the module.
+    ///
+    /// A cluster records it when it is formed, and refuses nodes with another one (rule C10). Keep it in all releases,
+    /// also if you rename the type. Only its first 48 bytes count.
+    static var name: String { get }
+
     /// The highest version of this machine that the program knows. Default: 1.
     ///
     /// A new command, another effect of an old one, and new stored state each need a new version. The cluster uses it
@@ -141,6 +147,7 @@ public protocol StateMachine: Sendable {
 }
 
 extension StateMachine {
+    public static var name: String { String(describing: Self.self) }
     public static var version: Int { 1 }
     public static func version(of command: Command) -> Int { 1 }
     public mutating func advance(to entry: EntryPosition) {}

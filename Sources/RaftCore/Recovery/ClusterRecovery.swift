@@ -129,7 +129,7 @@ package final class ClusterRecovery {
             throw StorageError(
                 .foreign, "node \(node) has data\(cluster): a backup is restored into an empty directory only")
         }
-        if let obstacle = MachineRelease(of: machine).obstacle(to: backup.configuration.membership.machineVersion) {
+        if let obstacle = MachineRelease(of: machine).obstacle(to: backup.configuration.membership) {
             throw StorageError(.tooNew, obstacle)
         }
         let snapshot = try first(after: backup.last, backup.configuration.membership, as: beginning)

@@ -26,6 +26,15 @@ extension ByteReader {
         let machine: UInt32 = try read()
         return Versions(machine: Int(machine), features: Int(features))
     }
+
+    /// Reads the name of a state machine, which ends a message. It is left out if it is empty.
+    mutating func readMachineName() throws(WireError) -> String {
+        guard remaining > 0 else { return "" }
+        let start = offset
+        let name = try readString()
+        guard (1...MembershipCodec.maximumNameBytes).contains(name.utf8.count) else { throw .outOfBounds(start) }
+        return name
+    }
 }
 
 /// The payload of a configuration entry, little-endian:
@@ -35,9 +44,11 @@ extension ByteReader {
 /// configuration is left; others zero), number of addresses (1), each address (2-byte
 /// length and UTF-8) · number of voters (2), their ids (8 each) · 1 when joint, else 0 (1); when joint the number of
 /// outgoing voters (2) and their ids · number of highest incarnations (2), each id (8) and incarnation (8) · version of
-/// the machine (4).
+/// the machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
 package enum MembershipCodec {
     package static let maximumMembers = Membership.maximumMembers
+    /// The size of the longest name of a state machine.
+    static let maximumNameBytes = 48
 
     package static func encode(_ payload: ConfigurationPayload) -> [UInt8] {
         let membership = payload.membership
@@ -68,6 +79,7 @@ package enum MembershipCodec {
             writer.write(member.incarnation.rawValue)
         }
         writer.write(UInt32(clamping: membership.versions.machine))
+        if !membership.versions.name.isEmpty { writer.writeString(membership.versions.name) }
         return writer.bytes
     }
 
@@ -113,13 +125,14 @@ package enum MembershipCodec {
         var highest: [Member] = []
         for _ in 0..<(try readCount(&reader)) { highest.append(try readMember(&reader)) }
         let machine: UInt32 = try reader.read()
+        let name = try reader.readMachineName()
         try reader.finish()
         do {
             return ConfigurationPayload(
                 cluster: cluster,
                 membership: try Membership(
                     members: members, voters: voters, outgoingVoters: outgoing, highestIncarnations: highest,
-                    versions: Versions(machine: Int(machine), features: Int(features))))
+                    versions: Versions(machine: Int(machine), features: Int(features), name: name)))
         } catch {
             throw WireError(description: "is not a valid configuration: \(error)")
         }

@@ -53,7 +53,7 @@ package enum Message: Hashable, Sendable {
     case readIndexReply(ReadIndexReply)
     case logDamaged(LogDamaged)
     case formationQuery(FormationQuery)
-    case formationAnswer(FormationAnswer)
+    indirect case formationAnswer(FormationAnswer)
     case adopt(Adopt)
     case outdatedIncarnation(OutdatedIncarnation)
     case forwardedCommands(ForwardedCommands)

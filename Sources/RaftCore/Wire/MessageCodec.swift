@@ -114,6 +114,11 @@ package enum MessageCodec {
             writer.write(message.cluster?.high ?? 0)
             writer.write(message.cluster?.low ?? 0)
             writer.write(message.versions)
+            let name = [UInt8](message.versions.name.utf8.prefix(MembershipCodec.maximumNameBytes))
+            if !name.isEmpty {
+                writer.write(UInt16(name.count))
+                writer.write(name)
+            }
         case .adopt(let message):
             begin(9)
             writer.write(message.cluster.high)
@@ -275,9 +280,10 @@ package enum MessageCodec {
         case 7:
             return .formationQuery(FormationQuery(nonce: try reader.read()))
         case 8:
-            return .formationAnswer(
-                FormationAnswer(
-                    nonce: try reader.read(), cluster: try readCluster(&reader), versions: try reader.readVersions()))
+            var answer = FormationAnswer(
+                nonce: try reader.read(), cluster: try readCluster(&reader), versions: try reader.readVersions())
+            answer.versions.name = try reader.readMachineName()
+            return .formationAnswer(answer)
         case 9:
             guard let cluster = try readCluster(&reader) else { throw WireError.outOfBounds(reader.offset - 16) }
             return .adopt(Adopt(cluster: cluster))

@@ -102,4 +102,15 @@ struct MachineVersionTests {
         for _ in 1...2 { second.append(.noOp, EntryExtensions(), payload: []) }
         #expect(try second.propose(5, nil)?.get().output == 2)
     }
+
+    @Test("It halts before the entries of another state machine (C10, C11)")
+    func otherName() throws {
+        var membership = Self.membership(1)
+        membership.versions.name = "Counter"
+        let bench = SessionBench(Chronicle())
+        let payload = ConfigurationPayload(cluster: TestEngine.cluster, membership: membership)
+        bench.append(.configuration, EntryExtensions(), payload: MembershipCodec.encode(payload))
+        bench.apply()
+        #expect(bench.failures.first?.contains("'Counter', and this node has 'Chronicle'") == true)
+    }
 }

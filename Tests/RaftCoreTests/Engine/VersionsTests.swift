@@ -137,4 +137,37 @@ struct VersionsTests {
         follower.receive(follower.heartbeat(2, at: TestEngine.id(2, 2), commit: 2))
         #expect(follower.engine.settledVersion == 2)
     }
+
+    @Test("A node with another state machine is neither added nor a founder (C10)")
+    func otherStateMachine() throws {
+        let (counter, store) = (Versions(machine: 1, name: "Counter"), Versions(machine: 1, name: "Store"))
+        var membership = TestEngine.three
+        membership.versions = counter
+        var leader = try TestEngine.leader(1, membership, versions: counter)
+        leader.change(TestEngine.added(4), asks: true)
+        var answer = FormationAnswer(nonce: try #require(leader.engine.change?.nonce), cluster: nil, versions: store)
+        let refusal = leader.receive(.formationAnswer(answer), from: 4).changes.first?.refusal
+        #expect(refusal?.hasPrefix("the cluster has the state machine 'Counter', and node 4 has 'Store'") == true)
+        #expect(leader.engine.membership == membership)
+
+        for other in [counter, store] {
+            var founder = try TestEngine(pristine: 1, versions: counter)
+            founder.step(.bootstrapRequested(FormationTests.members([1, 2])))
+            answer = FormationAnswer(nonce: founder.engine.formation?.nonce ?? 0, cluster: nil, versions: other)
+            founder.receive(.formationAnswer(answer), from: 2)
+            #expect(founder.engine.membership.versions.name == (other == counter ? "Counter" : ""))
+        }
+    }
+
+    @Test("An answer with the longest name of a state machine fits into a message, and is read again (C10)")
+    func longestName() throws {
+        let versions = Versions(machine: 1, name: String(repeating: "n", count: MembershipCodec.maximumNameBytes))
+        let envelope = Envelope(
+            group: .first, from: TestEngine.member(1), to: TestEngine.member(2),
+            message: .formationAnswer(FormationAnswer(nonce: 1, cluster: TestEngine.cluster, versions: versions)))
+        let head = MessageCodec.encode(envelope).head
+        // A trace context has at most 25 bytes.
+        #expect(head.count + 25 <= MessageCodec.maximumHeadBytes)
+        #expect(try head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
+    }
 }
