@@ -10,6 +10,7 @@ public struct MembershipChange: Hashable, Sendable {
         case remove(NodeID)
         case setVoters([NodeID])
         case setAddresses(NodeID, [String])
+        case raiseVersion
     }
 
     package let operation: Operation
@@ -38,6 +39,11 @@ public struct MembershipChange: Hashable, Sendable {
     public static func setAddresses(_ id: NodeID, _ addresses: [String]) -> MembershipChange {
         MembershipChange(operation: .setAddresses(id, addresses))
     }
+
+    /// Puts the highest versions that all members know in use (rule C10). Needed only with `RaftOptions.holdsVersion`.
+    ///
+    /// Afterwards no node can go back to an older release. It is refused while some members know less than others.
+    public static var raiseVersion: MembershipChange { MembershipChange(operation: .raiseVersion) }
 }
 
 /// The role of a member in a configuration.
@@ -161,6 +167,8 @@ private struct MembershipDraft {
             voters = ids
         case .setAddresses(let id, let addresses):
             records[try position(of: id)].addresses = try checked(addresses, of: id)
+        // Only the leader knows the versions of the members.
+        case .raiseVersion: break
         }
     }
 

@@ -102,6 +102,7 @@ extension Membership {
             record.promoteWhenCaughtUp = record.promoteWhenCaughtUp || goal.voters.contains(record.member.id)
             copy.members.append(record)
         }
+        copy.versions = goal.versions
         copy.members.sort { $0.member.id < $1.member.id }
         copy.recordIncarnations(of: goal.members.map(\.member))
         return copy

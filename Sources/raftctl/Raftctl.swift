@@ -16,9 +16,8 @@ struct Raftctl: AsyncParsableCommand {
             BootstrapCommand.self, StatusCommand.self, MetricsCommand.self, PutCommand.self, GetCommand.self,
             DeleteCommand.self, CompareAndSetCommand.self, ListCommand.self, WatchCommand.self, ProposeCommand.self,
             QueryCommand.self,
-            MemberCommand.self, TransferLeaderCommand.self, SnapshotCommand.self, CompactCommand.self,
-            BackupCommand.self,
-            RestoreCommand.self, TraceCommand.self,
+            MemberCommand.self, TransferLeaderCommand.self, RaiseVersionCommand.self, SnapshotCommand.self,
+            CompactCommand.self, BackupCommand.self, RestoreCommand.self, TraceCommand.self,
         ])
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

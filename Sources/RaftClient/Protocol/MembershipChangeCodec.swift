@@ -38,6 +38,7 @@ enum MembershipChangeCodec {
         case .setAddresses(let id, let addresses):
             write(6, id)
             writer.writeAddresses(addresses)
+        case .raiseVersion: writer.write(UInt8(7))
         }
     }
 
@@ -87,6 +88,7 @@ enum MembershipChangeCodec {
         case 6:
             let id = try readID(&reader)
             return .setAddresses(id, try reader.readAddresses())
+        case 7: return .raiseVersion
         default: throw .unknownKind(kind)
         }
     }

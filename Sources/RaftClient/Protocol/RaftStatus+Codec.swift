@@ -41,6 +41,7 @@ extension RaftStatus {
             writer.write(UInt16(nodes.count))
             for id in nodes { writer.write(id.rawValue) }
         }
+        writer.write(UInt32(clamping: availableVersion ?? 0))
         writer.write(UInt8((failure == nil ? 0 : 1) | (isDiskFull ? 2 : 0) | (halt == nil ? 0 : 4)))
         if let failure { writer.writeString(failure) }
         if let halt {
@@ -82,6 +83,8 @@ extension RaftStatus {
             read: try reader.readLatency())
         for _ in 0..<(try reader.read(UInt16.self)) { unreachableMembers.append(NodeID(try reader.read())) }
         for _ in 0..<(try reader.read(UInt16.self)) { outdatedMembers.append(NodeID(try reader.read())) }
+        let version: UInt32 = try reader.read()
+        availableVersion = version == 0 ? nil : Int(version)
         let hasFailed: Bool
         let hasHalted: Bool
         (hasFailed, isDiskFull, hasHalted) = try reader.readFlags(count: 3)

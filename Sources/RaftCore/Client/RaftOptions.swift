@@ -4,6 +4,11 @@ public struct RaftOptions: Hashable, Sendable {
     /// The addresses where this node's clients reach it. Peers get them, so that every node can name the leader's.
     public var clientAddresses: [String] = []
 
+    /// Whether the cluster keeps its versions after an upgrade, until `MembershipChange.raiseVersion` (rule C10).
+    ///
+    /// Until then all nodes can go back to the former release. The leader's value applies, so set it on all nodes.
+    public var holdsVersion = false
+
     // MARK: Elections
 
     /// The time between two heartbeats of a leader (§5.2).

@@ -52,6 +52,9 @@ public struct RaftStatus: Hashable, Sendable {
     /// Members that keep the cluster from using a later version of the machine: their release does not know it, or they
     /// are not connected (rule C10). `membership` has the version in use.
     public var outdatedMembers: [NodeID] = []
+    /// A later version of the state machine that all members know, and that `RaftOptions.holdsVersion` keeps from being
+    /// used. Nil if there is none, or if this node does not lead.
+    public var availableVersion: Int?
 
     // MARK: Load
 

@@ -48,10 +48,9 @@ extension Driver {
         return proposals.filter { proposal in
             guard proposal.version > version else { return true }
             let missing = engine.members(without: proposal.version)
-            let reason =
-                missing.isEmpty
-                ? "all members know it, so it will be used soon: try again"
-                : "\(Self.list(missing)) an older release, or no connection to this node"
+            var reason = "all members know it, so it will be used soon: try again"
+            if options.holdsVersion { reason = "all members know it, but it is held: run `raftctl raise-version`" }
+            if !missing.isEmpty { reason = "\(Self.list(missing)) an older release, or no connection to this node" }
             proposalTally.fail(
                 proposal,
                 RaftError(

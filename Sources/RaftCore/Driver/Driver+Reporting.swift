@@ -155,6 +155,7 @@ extension Driver {
             membership: engine.membership, membershipID: engine.effective.id,
             isMembershipCommitted: engine.effective.id == engine.committed.id, peers: peers,
             unreachableMembers: unreachableMembers, outdatedMembers: engine.outdatedMembers,
+            availableVersion: engine.availableVersion,
             pendingProposals: pendingProposals, uncommittedBytes: engine.uncommitted.bytes,
             openSessions: machine.sessions.count, lease: lease(now),
             queues: RaftStatus.Queues(

@@ -232,6 +232,15 @@ extension RaftEngine {
             endChange(.refused(refusal))
             return nil
         }
+        if pending.request.changes.contains(.raiseVersion) {
+            if let obstacle = obstacle(toRaisingVersionsBy: pending.request.changes) {
+                endChange(.refused(obstacle))
+                return nil
+            }
+            var goal = membership
+            goal.versions = commonVersions
+            return goal
+        }
         do {
             return try membership.goal(
                 of: pending.request.changes, allowsWitnessMajority: breaks(.allowWitnessMajority)

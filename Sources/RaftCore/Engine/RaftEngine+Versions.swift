@@ -48,8 +48,38 @@ extension RaftEngine {
 
     /// Raises the versions in use to the highest that every member knows. The configuration changes in nothing else.
     mutating func raiseVersions() {
-        // A removed member must first learn of its removal: it can have an old release, and still applies entries.
-        guard configurations.count == 1, transfer == nil, progress.count == membership.members.count else { return }
+        guard !options.holdsVersion, configurations.count == 1, transfer == nil, !hasDepartures else { return }
+        var next = membership
+        next.versions = commonVersions
+        if next.versions != membership.versions { append(next) }
+    }
+
+    /// Returns the reason why an operator cannot raise the versions by these changes now; nil if there is none.
+    func obstacle(toRaisingVersionsBy changes: [MembershipChange]) -> String? {
+        guard changes == [.raiseVersion] else { return "the version is raised by a change of its own" }
+        if hasDepartures { return "a removed member has not learned of its removal yet: try again" }
+        let lacking = membership.members.indices.filter { slot in
+            let id = membership.members[slot].member.id
+            if outdatedMembers.contains(id) { return true }
+            return slot != ownSlot && !membership.members[slot].isWitness && !(isInTouch(slot) && hasReached(id))
+        }
+        guard !lacking.isEmpty else { return nil }
+        let nodes = lacking.map { "\(membership.members[$0].member.id)" }.joined(separator: ", ")
+        return "the version cannot be raised until these nodes are upgraded and connected: \(nodes)"
+    }
+
+    /// The later version of the state machine that this leader could put in use; nil if there is none.
+    package var availableVersion: Int? {
+        guard role == .leader, options.holdsVersion else { return nil }
+        let version = commonVersions.machine
+        return version > membership.machineVersion ? version : nil
+    }
+
+    /// Whether a removed member must still learn of its removal. It can have an old release, and still applies entries.
+    private var hasDepartures: Bool { progress.count != membership.members.count }
+
+    /// The highest versions that this leader finds in all members, or those in use, which never fall.
+    var commonVersions: Versions {
         var common = knownVersions
         for (slot, record) in membership.members.enumerated() where record.member != member {
             var known = isInTouch(slot) ? versions(of: record.member.id) ?? .first : .first
@@ -58,10 +88,9 @@ extension RaftEngine {
             if record.isWitness, copy != nil { known.machine = common.machine }
             common.lower(to: known)
         }
-        // The versions in use never fall.
-        var next = membership
-        next.versions.machine = max(common.machine, membership.versions.machine)
-        next.versions.features = max(common.features, membership.versions.features)
-        if next.versions != membership.versions { append(next) }
+        var next = membership.versions
+        next.machine = max(common.machine, next.machine)
+        next.features = max(common.features, next.features)
+        return next
     }
 }

@@ -213,6 +213,7 @@ extension NodeConfiguration {
         raft.electionTimeout = .nanoseconds(election.lowerBound) ... .nanoseconds(election.upperBound)
         raft.electionPriority = try settings.integer("raft.electionPriority")
         raft.diskStall = .nanoseconds(try settings.duration("raft.diskStall"))
+        raft.holdsVersion = try settings.boolean("raft.holdVersion")
         raft.snapshotInterval = .nanoseconds(try settings.duration("raft.snapshotInterval"))
         raft.sessionTimeout = .nanoseconds(try settings.duration("raft.sessionTimeout"))
         for limit in RaftLimit.all {

@@ -99,6 +99,9 @@ extension ConfigurationTable {
                 summary: "How long one disk write of a leader may take before the leader hands over or steps down; at "
                     + "least twice the heartbeat"),
             ConfigurationKey(
+                "raft.holdVersion", .boolean, default: false,
+                summary: "Keep the version in use after an upgrade until raftctl raise-version, so that you can go back"),
+            ConfigurationKey(
                 "raft.snapshotInterval", .duration(in: .zero...hour * 24),
                 default: .text(DurationText(standard.snapshotInterval).description),
                 summary: "The time between two snapshots, at least 1s; 0s to take none by time"),

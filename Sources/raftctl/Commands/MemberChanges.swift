@@ -208,3 +208,27 @@ struct TransferLeaderCommand: AsyncParsableCommand {
         }
     }
 }
+
+/// The command `raftctl raise-version`.
+struct RaiseVersionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "raise-version", abstract: "Ends an upgrade; prints the version of the state machine in use.",
+        discussion: """
+            With raft.holdVersion, a cluster keeps its version until this command. Afterwards new commands are taken, \
+            and no node can go back to the former release.
+            """)
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    func run() async throws {
+        let client = try global.client(standardTimeout: MemberChange.standardTimeout)
+        let version = try await asking(isChange: true) { () async throws(RaftError) in
+            try await client.change([.raiseVersion], ifMembershipIs: nil)
+        }.machineVersion
+        await client.close()
+        switch global.output {
+        case .text: try StandardOutput.write("\(version)\n")
+        case .json: try StandardOutput.write(JSON.object([("version", .number(UInt64(version)))]).text + "\n")
+        }
+    }
+}

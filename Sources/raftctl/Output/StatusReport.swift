@@ -69,9 +69,13 @@ struct StatusReport {
             + "with raftctl member address \(id)=ADDRESS"
     }
 
-    /// Returns a line about the members that keep the cluster from using a later version of the machine; nil if there
-    /// are none.
+    /// Returns a line about what keeps the cluster from using a later version of the state machine; nil if nothing
+    /// does.
     static func outdatedMembers(_ status: RaftStatus) -> String? {
+        if let version = status.availableVersion {
+            return "the cluster holds version \(status.membership.machineVersion) of the state machine, and all "
+                + "members know version \(version): raftctl raise-version puts it in use"
+        }
         guard !status.outdatedMembers.isEmpty else { return nil }
         let nodes = status.outdatedMembers.map { "\($0)" }.joined(separator: ", ")
         return

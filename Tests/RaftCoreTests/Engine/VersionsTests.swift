@@ -170,4 +170,22 @@ struct VersionsTests {
         #expect(head.count + 25 <= MessageCodec.maximumHeadBytes)
         #expect(try head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
     }
+
+    @Test("A version that is held is raised only on request, and only if every member knows it (C10)")
+    func held() throws {
+        var options = RaftOptions()
+        options.holdsVersion = true
+        var leader = try Self.leader(met: [2], options: options)
+        leader.beat([2, 3])
+        let refusal = leader.step(.changeRequested(CallID(rawValue: 1), ChangeRequest([.raiseVersion]))).changes.first?
+            .refusal
+        #expect(refusal == "the version cannot be raised until these nodes are upgraded and connected: 3")
+        leader.step(.reached(TestEngine.member(3), Self.second))
+        leader.beat([2, 3], times: 3)
+        #expect(leader.engine.membership == TestEngine.three && leader.engine.availableVersion == 2)
+        leader.step(.changeRequested(CallID(rawValue: 2), ChangeRequest([.raiseVersion])))
+        leader.settle([2, 3])
+        #expect(leader.engine.committed.membership.versions == Self.second)
+        #expect(leader.engine.change == nil && leader.engine.availableVersion == nil)
+    }
 }
