@@ -148,10 +148,15 @@ struct OutputTests {
         #expect(!JSON.string(String(decoding: bytes, as: UTF8.self)).text.unicodeScalars.contains("\u{9B}"))
     }
 
-    @Test("Durations are parsed with their unit, and 0 needs none", arguments: ["500ms", "5s", "1m", "2h"])
+    @Test("A duration may have a fraction", arguments: [("1.5s", "1500ms"), ("0.25h", "15m"), ("0.001us", "1ns")])
+    func fractions(_ text: String, _ same: String) { #expect(TimeArgument(argument: text)?.description == same) }
+
+    @Test("Durations are parsed with their unit, and 0 needs none", arguments: ["500us", "500ms", "5s", "1m", "2h"])
     func times(_ text: String) {
         #expect(TimeArgument(argument: text)?.description == text)
-        for wrong in ["0s", "5", "s", "-1s", "5 s", "99999999999999999999s", "5000000000h"] {
+        for wrong in [
+            "0s", "5", "s", "-1s", "5 s", "99999999999999999999s", "5000000000h", "1.s", ".5s", "1.2.3s", "0.5ns",
+        ] {
             #expect(TimeArgument(argument: wrong) == nil)
         }
     }

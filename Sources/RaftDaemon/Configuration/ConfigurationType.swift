@@ -1,3 +1,5 @@
+import RaftClient
+
 /// The values that a setting accepts.
 public struct ConfigurationType: Sendable {
     enum Shape: Hashable, Sendable {

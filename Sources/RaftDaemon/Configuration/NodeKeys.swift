@@ -1,3 +1,4 @@
+import RaftClient
 import RaftCore
 import RaftTracing
 
@@ -100,7 +101,8 @@ extension ConfigurationTable {
                     + "least twice the heartbeat"),
             ConfigurationKey(
                 "raft.holdVersion", .boolean, default: false,
-                summary: "Keep the version in use after an upgrade until raftctl raise-version, so that you can go back"),
+                summary: "Keep the version in use after an upgrade until raftctl raise-version, so that you can go back"
+            ),
             ConfigurationKey(
                 "raft.snapshotInterval", .duration(in: .zero...hour * 24),
                 default: .text(DurationText(standard.snapshotInterval).description),
