@@ -52,9 +52,9 @@ test: deps
 # packages that `raftd new` writes. What takes one core goes side by side with what is built.
 prove: deps
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@PROVE=1 $(SWIFT) build --build-tests $(PROVE) -Xswiftc -enable-testing
+	@SWIFT_RAFT_PROVE=1 $(SWIFT) build --build-tests $(PROVE) -Xswiftc -enable-testing
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations sanitize
-	@RAFT_CHECK=$(CHECK) PROVE=1 scripts/run-tests.sh .build-prove/release ProofTests RaftTLSTests \
+	@RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 scripts/run-tests.sh .build-prove/release ProofTests RaftTLSTests \
 		'RealProcesses/(Scenario|TLS)Tests'
 	@$(CHECK) fuzz --seconds 60
 	@scripts/check-templates.sh .build-prove/release/raftd
@@ -76,7 +76,7 @@ simulations:
 # for: that needs rights that a container does not give.
 sanitize: deps
 	@for sanitizer in thread address; do \
-		SANITIZE=1 $(SWIFT) build --build-tests --sanitize $$sanitizer \
+		SWIFT_RAFT_SANITIZE=1 $(SWIFT) build --build-tests --sanitize $$sanitizer \
 			$(subst .build-test,.build-$$sanitizer,$(TEST)) || exit 1; \
 		ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$$sanitizer/debug \
 			'Raft(Client|Threads)Tests' 'Raft(Files|StorageLMDB|TransportUnix)Tests' || exit 1; \
@@ -156,6 +156,8 @@ lint:
 		$(wildcard Sources Plugins Examples Tests)
 	@scripts/check-module-boundaries.sh
 	@scripts/check-words.sh
+	@! grep -nP 'environment\["(?!SWIFT_RAFT_)' Package.swift || \
+		{ echo "Package.swift also runs in the builds of users: begin its variables with SWIFT_RAFT_"; exit 1; }
 
 # One site for all modules, in docs-archive. Its start page is Documentation.docc.
 docs: deps

@@ -405,7 +405,7 @@ let package = Package(
 )
 
 // For `make prove` alone, which builds only these tests, in release.
-if Context.environment["PROVE"] != nil {
+if Context.environment["SWIFT_RAFT_PROVE"] != nil {
     package.targets.removeAll { $0.type == .test && !["IntegrationTests", "RaftTLSTests"].contains($0.name) }
     package.targets.append(
         .testTarget(
@@ -415,7 +415,7 @@ if Context.environment["PROVE"] != nil {
 }
 
 // For `make sanitize` alone, which builds only these suites, and what they need.
-if Context.environment["SANITIZE"] != nil {
+if Context.environment["SWIFT_RAFT_SANITIZE"] != nil {
     let suites = [
         "RaftClientTests", "RaftFilesTests", "RaftStorageLMDBTests", "RaftThreadsTests", "RaftTransportUnixTests",
     ]

@@ -7,7 +7,7 @@ import Testing
 extension RealProcesses {
     @Suite(
         "Scenarios with real processes", .serialized,
-        .enabled(if: ProcessInfo.processInfo.environment["PROVE"] != nil, "make prove runs it"))
+        .enabled(if: ProcessInfo.processInfo.environment["SWIFT_RAFT_PROVE"] != nil, "make prove runs it"))
     struct ScenarioTests {
         @Test(
             "Each scenario holds with real processes (§5.2, §5.4, §6, §7, §8, D1, M3, M4, M6, M10, R1, S2, T1, V9, W1)",
