@@ -51,22 +51,28 @@ uint32_t raft_crc32c(uint32_t seed, const void *bytes, size_t count) {
                                             : raft_crc32c_portable(seed, bytes, count);
 }
 
-#elif defined(__aarch64__) && defined(__ARM_FEATURE_CRC32)
+#elif defined(__aarch64__) && defined(__linux__) && !defined(__AARCH64EB__)
 
-#include <arm_acle.h>
+#include <sys/auxv.h>
 
-uint32_t raft_crc32c(uint32_t seed, const void *bytes, size_t count) {
+// Compilers for Linux assume Armv8.0, where these instructions are optional. So the kernel is asked at run time.
+__attribute__((target("crc"))) static uint32_t crc32c_arm(uint32_t seed, const void *bytes, size_t count) {
     const uint8_t *p = bytes;
     uint32_t crc = ~seed;
     while (count >= 8) {
         uint64_t word;
         memcpy(&word, p, 8);
-        crc = __crc32cd(crc, word);
+        crc = __builtin_arm_crc32cd(crc, word);
         p += 8;
         count -= 8;
     }
-    while (count--) crc = __crc32cb(crc, *p++);
+    while (count--) crc = __builtin_arm_crc32cb(crc, *p++);
     return ~crc;
+}
+
+uint32_t raft_crc32c(uint32_t seed, const void *bytes, size_t count) {
+    return getauxval(AT_HWCAP) & HWCAP_CRC32 ? crc32c_arm(seed, bytes, count)
+                                             : raft_crc32c_portable(seed, bytes, count);
 }
 
 #else
