@@ -8,7 +8,7 @@ import Synchronization
 /// An event that can repeat with every attempt to connect is written once, and again only after something has changed:
 /// two attempts a second to reach a misconfigured peer must not fill a disk with records.
 final class TransportTrace: Sendable {
-    private let tracer: RaftTracer
+    let tracer: RaftTracer
     /// The events that were written already. Bounded: when it is full, it starts anew.
     private let written = Mutex<Set<String>>([])
     private let refusals = Mutex(RefusalLimit())

@@ -212,4 +212,17 @@ struct SocketFileTests {
             #expect("\(error)".contains(text) && !"\(error)".contains("\n"), "\(error)")
         }
     }
+
+    @Test("A socket file that was removed is made again, with its lock, and removed at the end")
+    func removed() async throws {
+        let directory = try TemporaryDirectory()
+        let node = try await TestNode.start(1, on: directory.socket())
+        let files = directory.contents
+        for file in files { unlink(directory.path + "/" + file) }
+        #expect(await eventually { !node.messages(of: .listenerRemoved).isEmpty })
+        #expect(directory.contents == files)
+        #expect(try RawPeer(to: directory.socket()).greet(as: Member(id: 9, incarnation: 1), expecting: 1) != nil)
+        await node.stop()
+        #expect(directory.contents.isEmpty)
+    }
 }

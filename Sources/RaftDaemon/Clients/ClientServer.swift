@@ -76,6 +76,7 @@ package final class ClientServer: Sendable {
         options.maximumConnections = limits.effectiveSockets
         options.allowedUserIDs = limits.allowedUserIDs
         options.fileMode = limits.fileMode
+        options.tracer = tracer
         var bound: [RaftAddress] = []
         do {
             for address in addresses {

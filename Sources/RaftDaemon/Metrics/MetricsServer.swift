@@ -44,6 +44,7 @@ package final class MetricsServer: Sendable {
         options.certificates = certificates
         options.admit = admit
         options.maximumConnections = limits.maximumConnections
+        options.tracer = tracer
         var bound: [RaftAddress] = []
         do {
             for address in addresses {

@@ -6,6 +6,12 @@ extension EventKind {
             "The node accepts connections at an address.")
     }
 
+    @inlinable public static var listenerRemoved: EventKind {
+        EventKind(
+            "raft.listener.removed", id: "52cede13487348a99ce86909bb669b0b", level: .warning, fields: "address",
+            "Another program removed a socket file of the node. The node makes it again.")
+    }
+
     @inlinable public static var clientConnected: EventKind {
         EventKind(
             "raft.client.connected", id: "b8df0eeb45a841cbb89bca4930d732fc", level: .debug, fields: "address",

@@ -50,6 +50,7 @@ struct SocketChannels: ChannelProvider {
         listener.certificates = certificates
         listener.maximumConnections = options.connections.maximumConnections
         listener.allowedUserIDs = options.allowedUserIDs
+        listener.tracer = trace.tracer
         listener.fileMode = options.socketFileMode
         listener.broken = options.connections.broken
         listener.inheritedDescriptor = options.inheritedDescriptors[address]

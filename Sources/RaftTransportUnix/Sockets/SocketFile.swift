@@ -10,15 +10,20 @@ import Synchronization
 /// a process listens on it, the node connects. That is only certain under the lock `PATH.lock`: a connection is also
 /// refused between another node's `bind` and `listen`. So a node takes the lock first, and keeps it while it listens.
 final class SocketFile: Sendable {
-    let path: String
-    private let lock: CInt
-    private let identity: FileIdentity
-    private let isReleased = Mutex(false)
+    private struct Claim {
+        var lock: CInt
+        var identity: FileIdentity
+    }
 
-    private init(path: String, lock: CInt, identity: FileIdentity) {
+    let path: String
+    private let mode: mode_t
+    /// The lock and the file; nil once they are released.
+    private let claim: Mutex<Claim?>
+
+    private init(path: String, mode: mode_t, claim: Claim) {
         self.path = path
-        self.lock = lock
-        self.identity = identity
+        self.mode = mode
+        self.claim = Mutex(claim)
     }
 
     deinit { release() }
@@ -27,35 +32,47 @@ final class SocketFile: Sendable {
     static func bind(_ path: String, mode: mode_t) throws(TransportError) -> (descriptor: CInt, file: SocketFile) {
         let lock = try takeLock(path)
         do throws(TransportError) {
-            let descriptor = try bindLocked(path, mode: mode)
-            guard let identity = FileIdentity(path) else {
-                Glibc.close(descriptor)
-                throw TransportError("address unix:\(path) was removed by another process while it was bound")
-            }
-            return (descriptor, SocketFile(path: path, lock: lock, identity: identity))
+            let (descriptor, identity) = try bindLocked(path, mode: mode)
+            return (descriptor, SocketFile(path: path, mode: mode, claim: Claim(lock: lock, identity: identity)))
         } catch {
             releaseLock(lock, path)
             throw error
         }
     }
 
+    /// Binds a new socket to the path if the file was removed, for example by a program that cleans `/tmp`.
+    /// - Returns: The new socket; nil if there is a file.
+    func bindIfRemoved() throws(TransportError) -> CInt? {
+        try claim.withLock { (claim) throws(TransportError) in
+            guard let held = claim, FileIdentity(path) == nil else { return nil }
+            if FileIdentity(descriptor: held.lock) != FileIdentity(path + ".lock") {
+                let lock = try Self.takeLock(path)
+                Glibc.close(held.lock)
+                claim?.lock = lock
+            }
+            let (descriptor, identity) = try Self.bindLocked(path, mode: mode)
+            claim?.identity = identity
+            return descriptor
+        }
+    }
+
     /// Removes the file, unless another one has taken its place. Call it while the socket is open: then no other file
     /// can have its number.
     func remove() {
-        isReleased.withLock { isReleased in
-            if !isReleased, FileIdentity(path) == identity { unlink(path) }
+        claim.withLock { claim in
+            if let claim, FileIdentity(path) == claim.identity { unlink(path) }
         }
     }
 
     /// Releases the lock. Call it after the socket was closed. Idempotent.
     func release() {
-        isReleased.withLock { isReleased in
-            if !isReleased { Self.releaseLock(lock, path) }
-            isReleased = true
+        claim.withLock { claim in
+            if let claim { Self.releaseLock(claim.lock, path) }
+            claim = nil
         }
     }
 
-    private static func bindLocked(_ path: String, mode: mode_t) throws(TransportError) -> CInt {
+    private static func bindLocked(_ path: String, mode: mode_t) throws(TransportError) -> (CInt, FileIdentity) {
         let address = UnixSocketAddress(path, isAbstract: false)
         // The second attempt follows a stale file. More are needed only if other programs bind the path without the
         // lock.
@@ -69,7 +86,9 @@ final class SocketFile: Sendable {
             if address.withSockAddr({ Glibc.bind(descriptor, $0, $1) }) == 0 {
                 // The umask may have removed permissions. Nothing can connect before `listen`.
                 chmod(path, mode)
-                return descriptor
+                if let identity = FileIdentity(path) { return (descriptor, identity) }
+                Glibc.close(descriptor)
+                throw TransportError("address unix:\(path) was removed by another process while it was bound")
             }
             let error = SystemError.last()
             Glibc.close(descriptor)
@@ -137,7 +156,7 @@ final class SocketFile: Sendable {
 
     private static func releaseLock(_ lock: CInt, _ path: String) {
         // While it is locked, so that no other process has locked the removed file.
-        unlink(path + ".lock")
+        if FileIdentity(descriptor: lock) == FileIdentity(path + ".lock") { unlink(path + ".lock") }
         Glibc.close(lock)
     }
 }

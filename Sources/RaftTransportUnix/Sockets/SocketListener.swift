@@ -4,6 +4,7 @@ import NIOPosix
 package import RaftCore
 import RaftSockets
 package import RaftTLS
+package import RaftTracing
 
 /// Opens listening sockets, for members and for clients.
 package enum SocketListener {
@@ -30,6 +31,8 @@ package enum SocketListener {
         package var fileMode: UInt32 = 0o600
         /// A listening socket that a service manager has made for this process (systemd). Its file is left alone.
         package var inheritedDescriptor: CInt?
+        /// The tracer for the warning that a socket file was removed.
+        package var tracer = RaftTracer.silent
         /// The rule that is broken on purpose. None outside of test builds.
         var broken = MutationSwitch()
 
@@ -72,36 +75,77 @@ package enum SocketListener {
         let isUnix = UnixSocketAddress(address) != nil
         let allowed = options.allowedUserIDs
         let admitsAll = options.broken.breaks(.admitAnyUser)
-        let bootstrap = ServerBootstrap(group: eventLoop).serverChannelOption(.backlog, value: Self.backlog)
-            .serverChannelInitializer { channel in
-                // Pauses when the process has no descriptor left. Without it, the event loop would do nothing but try
-                // again.
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+        @Sendable func accept(on descriptor: CInt) -> EventLoopFuture<any Channel> {
+            ServerBootstrap(group: eventLoop).serverChannelOption(.backlog, value: Self.backlog)
+                .serverChannelInitializer { channel in
+                    // Pauses when the process has no descriptor left. Without it, the event loop would do nothing but
+                    // try again.
+                    channel.eventLoop.makeCompletedFuture {
+                        try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
+                    }
                 }
-            }
-            .childChannelInitializer { channel in
-                guard isUnix else {
-                    return TCPOptions.apply(to: channel).flatMapThrowing { try tls?.secure(channel) }
-                        .flatMap { _ in initializer(channel) }
+                .childChannelInitializer { channel in
+                    guard isUnix else {
+                        return TCPOptions.apply(to: channel).flatMapThrowing { try tls?.secure(channel) }
+                            .flatMap { _ in initializer(channel) }
+                    }
+                    return PeerCredentials.of(channel).flatMap { credentials in
+                        if admitsAll { return initializer(channel) }
+                        if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
+                        // Without the id of the process, so that repeated attempts of one program have the same text.
+                        let reason = "a process of user \(credentials.userID) may not connect to \(address)"
+                        refused(reason)
+                        // NIO closes a channel whose initializer fails.
+                        return channel.eventLoop.makeFailedFuture(TransportError(reason))
+                    }
                 }
-                return PeerCredentials.of(channel).flatMap { credentials in
-                    if admitsAll { return initializer(channel) }
-                    if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
-                    // Without the id of the process, so that repeated attempts of one program have the same text.
-                    let reason = "a process of user \(credentials.userID) may not connect to \(address)"
-                    refused(reason)
-                    // NIO closes a channel whose initializer fails.
-                    return channel.eventLoop.makeFailedFuture(TransportError(reason))
-                }
-            }
+                .withBoundSocket(descriptor)
+        }
         do {
-            let channel = try await bootstrap.withBoundSocket(descriptor).get()
-            if let file { try await channel.pipeline.addHandler(file).get() }
+            let channel = try await accept(on: descriptor).get()
+            if let file {
+                try await channel.pipeline.addHandler(file).get()
+                restore(file, of: channel, options: options, accept: accept)
+            }
             return ListeningSocket(address: address.bound(by: channel), channel: channel)
         } catch {
             file?.remove()
             throw TransportError("address \(address) cannot be listened on: \(error)")
+        }
+    }
+
+    /// Makes a socket file again whenever it was removed, until `channel` is closed. Without the file, existing
+    /// connections still work, so the loss would show only when a peer restarts.
+    private static func restore(
+        _ file: SocketFile, of channel: any Channel, options: Options,
+        accept: @escaping @Sendable (CInt) -> EventLoopFuture<any Channel>
+    ) {
+        let loop = channel.eventLoop
+        let replacement = NIOLoopBoundBox<(any Channel)?>.makeEmptyBox(eventLoop: loop)
+        let lastProblem = NIOLoopBoundBox<String?>.makeEmptyBox(eventLoop: loop)
+        @Sendable func warn(_ outcome: String) {
+            options.tracer.warning(
+                .listenerRemoved, "another program removed the socket file \(file.path); \(outcome)",
+                fields: [.address("unix:\(file.path)")])
+        }
+        let checks = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
+            do {
+                guard channel.isActive, let descriptor = try file.bindIfRemoved() else { return }
+                lastProblem.value = nil
+                accept(descriptor).whenSuccess { fresh in
+                    replacement.value?.close(promise: nil)
+                    replacement.value = fresh
+                    if !channel.isActive { fresh.close(promise: nil) }
+                    warn("it was made again: keep cleaners of old files out of this directory")
+                }
+            } catch {
+                if lastProblem.value != "\(error)" { warn("no process can connect to it: \(error)") }
+                lastProblem.value = "\(error)"
+            }
+        }
+        channel.closeFuture.whenComplete { _ in
+            checks.cancel()
+            replacement.value?.close(promise: nil)
         }
     }
 
