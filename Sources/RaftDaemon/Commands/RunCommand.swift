@@ -33,6 +33,7 @@ struct RunCommand: DaemonCommand {
                 services: node.services + [
                     .init(service: Reloading(node: node) { try file.load(registry) }),
                     .init(service: TraceLevelSignal(node: node)),
+                    .init(service: MemoryTrimming()),
                 ],
                 gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
         do {

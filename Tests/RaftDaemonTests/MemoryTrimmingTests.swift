@@ -1,0 +1,27 @@
+import Glibc
+import Testing
+
+@testable import RaftDaemon
+
+@Suite("Returning memory to the system")
+struct MemoryTrimmingTests {
+    @Test("Free memory below memory in use is returned")
+    func middleOfTheHeap() throws {
+        let blocks = try (0..<20_000).map { _ in try #require(malloc(1000)) }
+        for block in blocks { memset(block, 1, 1000) }
+        let kept = stride(from: 999, to: blocks.count, by: 1000).map { blocks[$0] }
+        defer { for block in kept { free(block) } }
+        for (position, block) in blocks.enumerated() where position % 1000 != 999 { free(block) }
+        func residentPages() -> Int {
+            let size = UInt(getpagesize())
+            return blocks.count { block in
+                var state: UInt8 = 0
+                return mincore(UnsafeMutableRawPointer(bitPattern: UInt(bitPattern: block) / size * size), 1, &state)
+                    == 0 && state & 1 == 1
+            }
+        }
+        let before = residentPages()
+        MemoryTrimming.trim()
+        #expect(residentPages() < before / 2)
+    }
+}
