@@ -137,7 +137,8 @@ let package = Package(
             swiftSettings: settings),
 
         // For durable storages: the data directory, the mark, bodies of snapshots, and a file of records.
-        .target(name: "RaftFiles", dependencies: ["RaftCore", "RaftMembership"], swiftSettings: settings),
+        .target(
+            name: "RaftFiles", dependencies: ["RaftCore", "RaftMembership", "RaftTracing"], swiftSettings: settings),
 
         // One module per choice; none imports another.
         .target(
@@ -357,7 +358,7 @@ let package = Package(
             dependencies: [
                 "TestHelpers",
                 "RaftClient", "RaftCore", "RaftMembership", "RaftKeyValue", "RaftTesting", "RaftStorageLMDB",
-                "RaftTransportUnix", "RaftSockets", "RaftTLS",
+                "RaftTransportUnix", "RaftSockets", "RaftTLS", "RaftTracing",
                 .product(name: "NIOHTTP1", package: "swift-nio"),
             ],
             exclude: ["Faults"],

@@ -10,15 +10,19 @@ extension StorageProvider {
     /// let raft = try await Raft.start(Counter(), as: 1, storage: .lmdb(at: "counter/1"), …)
     /// ```
     ///
-    /// - Parameter mark: The path of the node's mark, which shows at the next start whether data was lost (rule M10).
-    ///   It is best on another disk than the data. Its directory must exist. When nil, `DIRECTORY.mark`, or
-    ///   `DIRECTORY/raft.mark` if the directory is the volume of a container.
+    /// - Parameters:
+    ///   - directory: The path of the directory.
+    ///   - mark: The path of the node's mark, which shows at the next start whether data was lost (rule M10). It is
+    ///     best on another disk than the data. Its directory must exist. When nil, `DIRECTORY.mark`, or
+    ///     `DIRECTORY/raft.mark` if the directory is the volume of a container.
+    ///   - tracer: The tracer for the events of the storage. When nil, the node's tracer.
+    ///   - options: The limits of memory and disk.
     public static func lmdb(
-        at directory: String, mark: String? = nil, tracer: RaftTracer = .silent, options: LMDBOptions = LMDBOptions()
+        at directory: String, mark: String? = nil, tracer: RaftTracer? = nil, options: LMDBOptions = LMDBOptions()
     ) -> StorageProvider {
         durable(in: directory, mark: mark, broken: options.broken) { directory, context in
             let lmdb = try LMDBStorage(
-                in: DataDirectory(directory), context: context, tracer: tracer, options: options)
+                in: DataDirectory(directory), context: context, tracer: tracer ?? context.tracer, options: options)
             return try JournaledStorage.open(lmdb, options: options)
         }
     }

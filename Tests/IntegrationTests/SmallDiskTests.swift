@@ -1,5 +1,6 @@
 import RaftCore
 import RaftStorageLMDB
+import RaftTracing
 import RaftTransportUnix
 import TestHelpers
 import Testing
@@ -21,9 +22,11 @@ struct SmallDiskTests {
         var options = LMDBOptions()
         options.initialMapSize = 1 << 20
         options.maximumMapSize = 32 << 20
+        let sink = MemorySink()
         let raft = try await Raft.start(
             Meter(), as: 1, storage: .lmdb(at: directory.path + "/data", options: options),
-            transport: .unix(listeningOn: directory.socket()))
+            transport: .unix(listeningOn: directory.socket()), tracer: RaftTracer(sink: sink, level: .info))
+        #expect(sink.events(of: .storageOpened).count == 1, "the storage uses the node's tracer")
         try await raft.bootstrap([1: directory.socket()])
         _ = try await raft.waitForLeader()
         // Without the rule, there are 10,000 entries between two snapshots, and 1,000 before them stay in the log.

@@ -57,6 +57,18 @@ struct FailureTests {
         #expect(try place.recovered().terms.last.index == 6)
     }
 
+    @Test("A storage without a tracer of its own reports a failure to the node's tracer (D2)")
+    func reported() throws {
+        let sink = MemorySink()
+        var context = TemporaryDirectory.context
+        context.tracer = RaftTracer(sink: sink, level: .warning)
+        let storage = try StorageProvider.lmdb(at: place.data, options: options).open(context)
+        defer { storage.close() }
+        fault.set(.commit)
+        #expect(storageError { try storage.commit([StorageBatch(group: .first, hardState: hardState(1))]) } != nil)
+        #expect(sink.events(of: .storageFailed).count == 1)
+    }
+
     @Test("If that copy fails, nothing is changed, and the next start tries again (D2)")
     func repairFails() throws {
         try failed().close()

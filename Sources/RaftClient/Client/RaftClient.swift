@@ -46,7 +46,7 @@ public final class RaftClient: Sendable {
         self.tracer = tracer
         router = .makeBoxSendingValue(
             ClientRouter(
-                endpoints: endpoints, options: options, certificates: Self.load(options.tls),
+                endpoints: endpoints, options: options, certificates: Self.load(options.tls, tracer: tracer),
                 eventLoop: eventLoop),
             eventLoop: eventLoop)
     }
@@ -65,10 +65,10 @@ public final class RaftClient: Sendable {
     }
 
     /// Loads the certificates here, because an event loop must not read files.
-    private static func load(_ files: TLSFiles?) -> Result<Certificates, RaftError>? {
+    private static func load(_ files: TLSFiles?, tracer: RaftTracer) -> Result<Certificates, RaftError>? {
         guard let files else { return nil }
         do throws(TransportError) {
-            return .success(try Certificates(files))
+            return .success(try Certificates(files, tracer: tracer))
         } catch {
             return .failure(RaftError(.configuration, error.message))
         }

@@ -142,7 +142,9 @@ package struct NodeStartup: Sendable {
     /// Returns the provider's storage, combined with its mark if it has one.
     private func makeStorage(_ provider: StorageProvider) throws -> any LogStorage {
         let storage = try provider.open(
-            StorageContext(node: node, clusterName: clusterName, progressed: { [liveness] in liveness.recovered() }))
+            StorageContext(
+                node: node, clusterName: clusterName, tracer: tracer.scoped(to: "storage"),
+                progressed: { [liveness] in liveness.recovered() }))
         guard let mark = provider.mark else { return storage }
         return MarkedStorage(
             storage, mark: mark, node: node, isIgnored: options.breaks(.ignoreMark), tracer: tracer)

@@ -1,4 +1,5 @@
 public import RaftMembership
+public import RaftTracing
 
 /// One change of a group's log.
 ///
@@ -241,8 +242,14 @@ public struct StorageContext: Sendable {
     /// Reports that a long opening or recovery makes progress. Call it now and then, from any thread: systemd, for
     /// example, kills a node that seems to hang.
     public var progressed: @Sendable () -> Void
+    /// The node's tracer, for the events of the storage.
+    public var tracer: RaftTracer
 
-    public init(node: NodeID, clusterName: String, progressed: @escaping @Sendable () -> Void = {}) {
+    public init(
+        node: NodeID, clusterName: String, tracer: RaftTracer = .silent,
+        progressed: @escaping @Sendable () -> Void = {}
+    ) {
+        self.tracer = tracer
         self.node = node
         self.clusterName = clusterName
         self.progressed = progressed

@@ -29,7 +29,7 @@ extension TemporaryDirectory {
 
     func open(
         _ options: LMDBOptions = TemporaryDirectory.options(), context: StorageContext = TemporaryDirectory.context,
-        tracer: RaftTracer = .silent
+        tracer: RaftTracer? = nil
     ) throws -> any LogStorage {
         try StorageProvider.lmdb(at: data, tracer: tracer, options: options).open(context)
     }
