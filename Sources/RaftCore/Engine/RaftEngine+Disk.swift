@@ -55,7 +55,10 @@ extension RaftEngine {
 
     mutating func diskDeadlineReached() {
         times.disk = .distantFuture
-        if room.isFull { effects.append(.probeDisk(bytes: log.refusedBytes)) }
+        guard room.isFull else { return }
+        // The last snapshot may have failed, or have begun before the last entries were applied (rule D14).
+        shortenLog()
+        effects.append(.probeDisk(bytes: log.refusedBytes))
     }
 
     mutating func diskProbed(_ hasRoom: Bool) {

@@ -57,9 +57,10 @@ extension RaftEngine {
 
     /// Takes a snapshot if enough bytes were appended since the last one.
     mutating func considerBytes() {
-        guard options.snapshotBytes > 0, isWorthIt,
-            log.appendedBytes - snapshots.bytesAtLast >= min(UInt64(options.snapshotBytes), logShare)
-        else { return }
+        let appended = log.appendedBytes - snapshots.bytesAtLast
+        guard options.snapshotBytes > 0, appended >= min(UInt64(options.snapshotBytes), logShare) else { return }
+        // A disk may have no room for a log of half the size of a large state.
+        guard isWorthIt || appended >= 2 * logShare else { return }
         takeSnapshot()
     }
 

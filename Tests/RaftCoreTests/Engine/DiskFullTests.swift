@@ -120,6 +120,18 @@ struct DiskFullTests {
         #expect(follower.untilProbed() == first)
     }
 
+    @Test("A node with a full disk tries a snapshot again that has failed (D14)")
+    func snapshotAgain() throws {
+        var follower = try TestEngine(log: [1, 1, 1], commit: 4)
+        follower.receive(follower.append(1, after: TestEngine.id(4, 1), [1]))
+        follower.refuse()
+        let taking = try #require(follower.engine.snapshots.taking)
+        follower.step(.snapshotTaken(taking.order, .failed("no room")))
+        #expect(follower.engine.snapshots.taking == nil)
+        _ = follower.untilProbed()
+        #expect(follower.engine.snapshots.taking?.last == taking.last)
+    }
+
     @Test("A disk that refuses a write after a successful probe is probed again (D4)")
     func refusesAgain() throws {
         var follower = try fullFollower()

@@ -80,6 +80,21 @@ struct SnapshotTriggerTests {
         }
     }
 
+    @Test("On a small disk, a large state is written again before the log has half its size (D14)")
+    func largeState() throws {
+        for (room, isSmall) in [(1 << 40, false), (200, true)] as [(UInt64, Bool)] {
+            var node = try TestEngine(commit: 1)
+            node.engine.snapshots.newest = Snapshot(
+                last: TestEngine.id(1, 1), cluster: TestEngine.cluster,
+                configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three), size: 10_000)
+            node.step(.logRoomMeasured(room))
+            // More than 50 bytes.
+            node.receive(node.append(1, after: TestEngine.id(1, 1), [1, 1], commit: 3))
+            node.persist()
+            #expect((node.engine.snapshots.taking != nil) == isSmall)
+        }
+    }
+
     @Test("A snapshot that failed is not tried again for each entry (D14)")
     func failed() throws {
         var node = try TestEngine(commit: 1)
