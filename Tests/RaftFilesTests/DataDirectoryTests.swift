@@ -51,6 +51,17 @@ struct DataDirectoryTests {
         #expect(try start().count == 0)
     }
 
+    @Test("A store into the counter of crashes that the file system cannot take does not end the process (C12, D4)")
+    func refusedStore() throws {
+        let storage = try place.open()
+        defer { storage.close() }
+        let crashes = try #require(storage.openCrashCounter())
+        // Raises the same signal as a full copy-on-write disk.
+        #expect(truncate(place.data + "/CRASHES", 0) == 0)
+        crashes.begin(.applying(7))
+        #expect(crashes.count == 0 && crashes.barrier == nil)
+    }
+
     @Test("The directory of another node or cluster is refused and not changed", arguments: [0, 1])
     func foreign(_ which: Int) throws {
         try place.open().close()

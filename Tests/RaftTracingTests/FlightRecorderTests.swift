@@ -191,6 +191,18 @@ struct FlightRecorderTests {
         #expect(try FlightRecording(rawFile(path + ".previous") ?? []).events.map { $0["raft.term"] } == [.uint(2)])
     }
 
+    @Test("If the file system cannot take an event, recording goes on in memory (D4)")
+    func refusedStore() throws {
+        let directory = try TemporaryDirectory()
+        let path = directory.path + "/a.trace"
+        let recorder = try FlightRecorder(events: 64, cluster: "demo", node: 7, path: path)
+        // Raises the same signal as a full copy-on-write disk.
+        #expect(truncate(path, 0) == 0)
+        tracer(recorder).debug(.sample(.debug), "", fields: [.term(5)])
+        let part = recorder.read(from: 1, maximumBytes: .max)
+        #expect(try FlightRecording(part.header + part.slots).events.map { $0["raft.term"] } == [.uint(5)])
+    }
+
     @Test("A file in use is not replaced, and a process that fails to start restores the previous file")
     func names() throws {
         let directory = try TemporaryDirectory()

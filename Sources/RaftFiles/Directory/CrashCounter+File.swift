@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import RaftTracing
 
 extension CrashCounter {
     /// Opens the counter in the file `CRASHES` of a data directory, and counts the last process.
@@ -7,12 +8,17 @@ extension CrashCounter {
     /// The file is mapped into memory and never synced: it outlives the process, not the computer.
     static func open(in directory: DataDirectory) throws(StorageError) -> CrashCounter {
         let file = try Descriptor(opening: directory.path + "/CRASHES", O_RDWR | O_CREAT)
-        // Allocated now, because a write to mapped memory without space on the disk kills the process.
-        let failure = posix_fallocate(file.number, 0, off_t(size))
-        guard failure == 0 else { throw StorageError(system: failure, "allocate", file.path) }
-        let address = mmap(nil, size, PROT_READ | PROT_WRITE, MAP_SHARED, file.number, 0)
-        guard let address, address != MAP_FAILED else { throw StorageError(system: errno, "map", file.path) }
-        let counter = CrashCounter(address) { munmap(address, CrashCounter.size) }
+        file.disableCopyOnWrite()
+        // A whole block, allocated now, so that the numbers are also kept when the disk is full.
+        let block: UInt64 = 4096
+        if try file.size() < block {
+            let failure = posix_fallocate(file.number, 0, off_t(block))
+            guard failure == 0 else { throw StorageError(system: failure, "allocate", file.path) }
+        }
+        guard let address = MappedFiles.map(file.number, size: size) else {
+            throw StorageError(system: errno, "map", file.path)
+        }
+        let counter = CrashCounter(address) { MappedFiles.unmap(address, size: CrashCounter.size) }
         counter.start(program: program)
         return counter
     }

@@ -112,6 +112,17 @@ package struct Descriptor: ~Copyable {
         }
     }
 
+    /// Asks the file system to overwrite this empty file in place (`chattr +C`). Otherwise btrfs needs free space for
+    /// every write, also within allocated space (rule D4). Other file systems refuse the request, which is ignored.
+    package func disableCopyOnWrite() {
+        // FS_IOC_GETFLAGS, FS_IOC_SETFLAGS and FS_NOCOW_FL. Swift does not import the names.
+        let (getFlags, setFlags): (UInt, UInt) = (0x8008_6601, 0x4008_6602)
+        var flags = 0
+        guard ioctl(number, getFlags, &flags) == 0 else { return }
+        flags |= 0x80_0000
+        _ = ioctl(number, setFlags, &flags)
+    }
+
     /// Cuts the file to `size` bytes, or extends it with zeros.
     package func resize(to size: UInt64) throws(StorageError) {
         while ftruncate(number, off_t(size)) != 0 {
@@ -142,6 +153,6 @@ extension StorageError {
     package init(system code: Int32, _ action: String, _ path: String) {
         let why = String(cString: strerror(code))
         self.init(
-            code == ENOSPC || code == EDQUOT ? .full : .io, "cannot \(action) \(path): \(why) (error \(code))")
+            [ENOSPC, EDQUOT, EFBIG].contains(code) ? .full : .io, "cannot \(action) \(path): \(why) (error \(code))")
     }
 }

@@ -67,8 +67,7 @@ public final class FlightRecorder: Sendable {
 
     deinit {
         ring.withLock { ring in
-            // This fails only for an invalid address.
-            _ = munmap(ring.memory.baseAddress, ring.memory.count)
+            if let address = ring.memory.baseAddress { MappedFiles.unmap(address, size: ring.memory.count) }
         }
         if let file { close(file.descriptor) }
     }
@@ -153,15 +152,14 @@ public final class FlightRecorder: Sendable {
         let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw FlightRecorderError("create \(path)", errno) }
         _ = flock(descriptor, LOCK_EX | LOCK_NB)
-        // Allocate all space now. If the disk were full later, a write to the mapped memory would kill the process.
+        // Allocate all space now. If the disk were full later, the events would no longer reach the file.
         let failure = posix_fallocate(descriptor, 0, off_t(size))
         guard failure == 0 else {
             unlink(path)
             close(descriptor)
             throw FlightRecorderError("allocate \(size) bytes in \(path)", failure)
         }
-        let address = mmap(nil, size, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0)
-        guard let address, address != MAP_FAILED else {
+        guard let address = MappedFiles.map(descriptor, size: size) else {
             let error = errno
             close(descriptor)
             throw FlightRecorderError("map \(path)", error)
