@@ -30,7 +30,7 @@ struct FileMarkStoreTests {
             #expect(try FileMarkStore(at: path).read() == Self.mark(start))
         }
         var status = stat()
-        #expect(stat(path, &status) == 0 && status.st_mode & 0o777 == 0o600 && status.st_size == 96)
+        #expect(stat(path, &status) == 0 && status.st_mode & 0o777 == 0o600 && status.st_size == 4096)
         #expect(access(path + ".new", F_OK) != 0)
     }
 

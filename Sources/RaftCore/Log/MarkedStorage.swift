@@ -203,8 +203,11 @@ package final class MarkedStorage: CompleteStorage {
             guard let mark else { return }
             do {
                 try store.write(mark)
+            } catch let error as StorageError where error.code == .full && mayLag(behind: mark) {
+                // Some file systems need room also where they overwrite. Either mark may be on disk now. The later one
+                // counts, so that a truncation lowers it.
             } catch {
-                // A full disk is a final error for a mark, although not for entries.
+                // A vote that the mark lacks must not be sent, so here a full disk is a final error.
                 let full = (error as? StorageError).flatMap { $0.code == .full ? StorageError(.io, $0.message) : nil }
                 let failure: any Error = full ?? error
                 state.withLock { $0.failure = failure }
@@ -212,6 +215,13 @@ package final class MarkedStorage: CompleteStorage {
             }
             state.withLock { $0.mark = mark }
         }
+    }
+
+    /// Returns whether the stored mark stays valid without `next`, which only names a later entry.
+    private func mayLag(behind next: NodeMark) -> Bool {
+        guard var mark = state.withLock({ $0.mark }), mark.last.index < next.last.index else { return false }
+        mark.last = next.last
+        return mark == next
     }
 
     package func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {

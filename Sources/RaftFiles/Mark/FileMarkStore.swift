@@ -3,7 +3,7 @@ package import RaftCore
 import Synchronization
 
 /// Stores a node's mark in a file. If possible the file is beside the data directory, so that the mark survives when
-/// the directory is lost (rule M10). It holds the bytes of `NodeMark` and has mode 0600.
+/// the directory is lost (rule M10). It holds the bytes of `NodeMark`, then zeros, and has mode 0600.
 ///
 /// The first mark of a process is written to a temporary file, which then replaces the old one. Later marks overwrite
 /// that file. This takes a single sync, and neither free space (rule D4) nor another descriptor. A mark has only a few
@@ -12,6 +12,9 @@ import Synchronization
 ///
 /// The directory must exist: creating it could hide that the disk with the mark is missing.
 package final class FileMarkStore: MarkStore {
+    /// The size of the file. btrfs keeps smaller files among its metadata, and cannot overwrite them on a full disk.
+    private static let fileSize = 4096
+
     package let location: String
     private let directory: String
     /// The file with the last mark that this object wrote.
@@ -62,8 +65,11 @@ package final class FileMarkStore: MarkStore {
         guard access(location, F_OK) == 0 || errno != ENOENT else { return nil }
         let file = try Descriptor(opening: location, O_RDONLY)
         // One more byte than expected reveals a file that is too long.
-        var bytes = [UInt8](repeating: 0, count: NodeMark.encodedSize + 1)
-        let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
+        var bytes = [UInt8](repeating: 0, count: Self.fileSize + 1)
+        var count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
+        if count == Self.fileSize, bytes[NodeMark.encodedSize...].allSatisfy({ $0 == 0 }) {
+            count = NodeMark.encodedSize
+        }
         do {
             return try bytes[..<count].withUnsafeBytes { try NodeMark(decoding: $0) }
         } catch let error as StorageError {
@@ -95,9 +101,13 @@ package final class FileMarkStore: MarkStore {
         // The rename would also replace /dev/null.
         try Descriptor.checkPlain(location)
         let file: OpenFile
+        let content = bytes + [UInt8](repeating: 0, count: Self.fileSize - bytes.count)
         do {
             file = OpenFile(
-                try Descriptor.replacing(location) { new in try bytes.withUnsafeBytes { try new.write($0, at: 0) } })
+                try Descriptor.replacing(location) { new in
+                    new.disableCopyOnWrite()
+                    try content.withUnsafeBytes { try new.write($0, at: 0) }
+                })
         } catch let error as StorageError where error.code == .full && access(location, F_OK) == 0 {
             // A vote must be possible on a full disk (rule D4).
             file = OpenFile(try Descriptor(opening: location, O_WRONLY))

@@ -225,6 +225,18 @@ struct MarkedStorageTests {
         _ = try history.open().recover(.first)
     }
 
+    @Test("Without room, the mark may lack the last entries, but no vote (M10, D4)")
+    func noRoom() throws {
+        let (history, storage) = try begun()
+        history.failMarks(StorageError(.full, "no room for the mark"))
+        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 4))])
+        try storage.refresh()
+        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 5))])
+        #expect(throws: StorageError.self) {
+            try storage.commit([StorageBatch(group: .first, hardState: Self.hard(1, 5, votedFor: 2))])
+        }
+    }
+
     @Test("Data without a mark, or with a damaged one, is accepted with a warning and gets a new mark (M10)")
     func withoutMark() throws {
         for bytes in [nil, [1, 2, 3]] as [[UInt8]?] {
