@@ -25,6 +25,14 @@ public struct LMDBOptions: Sendable {
     /// Simulates a failing disk in tests: returns the `errno` to fail with at `point`, or nil.
     var faults: (@Sendable (_ point: FaultPoint) -> Int32?)?
 
+    /// Simulates a small disk in tests.
+    var diskSpace: (@Sendable () -> DiskSpace)?
+
+    /// Returns the size of the disk that holds `environment`, and the room there.
+    func space(around environment: LMDBEnvironment) -> DiskSpace {
+        diskSpace?() ?? DiskSpace(of: environment.descriptor)
+    }
+
     /// The rule that this storage breaks on purpose. None except in test builds.
     var broken = MutationSwitch()
 

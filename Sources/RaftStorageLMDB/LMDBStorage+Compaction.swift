@@ -17,12 +17,30 @@ extension LMDBStorage {
     /// compaction takes little time and room.
     /// - Throws: `StorageError`, if the storage has failed (rule D2).
     func compactIfUseful(at now: ContinuousClock.Instant = ContinuousClock.now) throws {
+        try compactForSnapshot()
         let (environment, _) = try usable()
         try clean(through: environment)
         let used = environment.usedBytes
         guard used >= 4 * reserve, now >= nextCompaction.withLock({ $0 }) else { return }
         guard try used - directory.translating({ try environment.freeBytes() }) <= reserve else { return }
         nextCompaction.withLock { $0 = now + Self.pause }
+        try compact()
+    }
+
+    /// Gives disk space back at once if the next snapshot needs it: the file has grown while the state was smaller.
+    /// Call this after a commit, on the same thread.
+    func compactForSnapshot() throws {
+        let (environment, _) = try usable()
+        let available = options.space(around: environment).available
+        // A node takes its next snapshot at the latest when new entries fill a quarter of the log's room.
+        guard available < roomForSnapshots(growingBy: Int(logRoom() ?? 0) / 4) else { return }
+        try clean(through: environment)
+        let free = try directory.translating { try environment.freeBytes() }
+        let live = environment.usedBytes - free
+        // It must be worth it, be quick, leave the reserve whole, and help.
+        guard free >= reserve, live <= 4 * reserve, available >= live + reserve + reserve / 4,
+            available + free >= roomForSnapshots(growingBy: 0)
+        else { return }
         try compact()
     }
 
@@ -42,7 +60,8 @@ extension LMDBStorage {
                 descriptor: next.descriptor, fileSize: next.usedBytes, usedBytes: next.usedBytes)
             // On a disk that is nearly full, a quarter of the reserve is enough until the old file is gone.
             let refusal = allocated.extend(
-                to: next.usedBytes + reserve / 4, step: reserve, leaving: 0, fault: options.faults?(.allocate))
+                to: next.usedBytes + reserve / 4, step: reserve, fault: options.faults?(.allocate),
+                growingBy: { options.space(around: next).available })
             guard refusal == 0 else { throw StorageError(system: refusal, "allocate space in", directory.fresh) }
             try directory.checkThatInPlace(directory.environment, openAs: old.descriptor)
             try replaceEnvironment(with: next, groups) {
@@ -63,16 +82,5 @@ extension LMDBStorage {
                 .storageCompacted, "\(old.path) could not be written anew, and stays in use: \(error)",
                 fields: [.path(old.path), .reason("\(error)")])
         }
-    }
-
-    /// Returns the number of bytes that entries may take: the size that the file can have, without the reserve, and
-    /// without the space for the bodies of the next snapshots.
-    func logRoom() -> UInt64? {
-        guard let (environment, groups) = try? usable() else { return nil }
-        var status = stat()
-        guard fstat(environment.descriptor, &status) == 0 else { return nil }
-        let bodies = groups.values.reduce(0) { $0 + Int(clamping: $1.snapshot?.size ?? 0) }
-        let growth = max(0, DiskSpace(of: environment.descriptor).available - reserve - bodies)
-        return UInt64(max(0, min(options.maximumMapSize, Int(status.st_size) + growth) - reserve))
     }
 }

@@ -18,8 +18,8 @@ import Synchronization
 ///   only that.
 /// - `damaged`: bytes are not what was written. Found when the directory is opened, by `recover`, or by `entries`.
 ///
-/// `commit` blocks as long as the disk does. Reads do not wait for commits, except while the map grows, which is rare.
-/// Any thread may call; only one `commit` or compaction runs at a time.
+/// `commit` blocks as long as the disk does. Reads do not wait for commits, except for the sync of a meta page and
+/// while the map is resized. Any thread may call; only one `commit` or compaction runs at a time.
 final class LMDBStorage: CompleteStorage {
     private struct State {
         /// The open environment, or nil once closed or failed. A reader keeps a reference, so that it is not closed
@@ -43,6 +43,8 @@ final class LMDBStorage: CompleteStorage {
     let disk: Mutex<DiskReserve>
     /// The earliest time of the next compaction.
     let nextCompaction = Mutex(ContinuousClock.now)
+    /// Whether the last commit has purged entries.
+    let hasPurged = Atomic(false)
     /// The note about the journal that was there at the start.
     let journalNote: JournalNote?
     /// Whether the environment is a verified copy, because a write to the former one had failed.
@@ -62,7 +64,7 @@ final class LMDBStorage: CompleteStorage {
         let groups = try directory.translating { try opening.groups(in: environment) }
         let size = try Descriptor(opening: directory.environment, O_RDONLY).size()
         reserve = min(
-            options.reserve, options.maximumMapSize / 4, DiskSpace(of: environment.descriptor).total / 16)
+            options.reserve, options.maximumMapSize / 4, options.space(around: environment).total / 16)
         disk = Mutex(
             DiskReserve(
                 descriptor: environment.descriptor, fileSize: Int(size), usedBytes: environment.usedBytes))
@@ -145,6 +147,9 @@ final class LMDBStorage: CompleteStorage {
             return (environment, state.groups)
         }
     }
+
+    /// Whether the storage is open and has not failed.
+    var isUsable: Bool { (try? usable()) != nil }
 
     /// Stores the state of the groups after a commit.
     func take(_ groups: [GroupID: GroupState]) { state.withLock { $0.groups = groups } }

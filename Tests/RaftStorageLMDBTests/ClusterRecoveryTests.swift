@@ -307,7 +307,7 @@ struct ClusterRecoveryTests {
             later.term = later.term.next
             try FileMarkStore(at: mark).write(NodeMark(later, last: LogID(term: 2, index: 9)))
         }
-        let scratch = ["node/1/raft.mdb-lock", "node/1/LOCK"]
+        let scratch = ["node/1/LOCK"]
         let before = try DirectoryImage(of: place.path, skipping: scratch)
         let inodes = before.files.keys.reduce(into: [:]) { $0[$1] = FileIdentity(of: "\(place.path)/\($1)")?.inode }
         let recording = try #require(CrashRecorder.systemCalls.start(place.path))

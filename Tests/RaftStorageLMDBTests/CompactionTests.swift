@@ -59,7 +59,7 @@ struct CompactionTests {
         try storage.commit([StorageBatch(group: .first, entries: commands(3001, 10))])
         #expect(try storage.recover(.first).terms.last.index == 3010)
         storage.close()
-        #expect(!place.exists("DIRTY") && !place.exists("raft.mdb.new") && !place.exists("raft.mdb.new-lock"))
+        #expect(!place.exists("DIRTY") && !place.exists("raft.mdb.new"))
         let found = try place.recovered()
         #expect(found.terms.base.index == 2990 && found.terms.last.index == 3010 && found.hardState == hardState(3))
         #expect(try LMDBInspection(directory: place.data).isIntact)
@@ -131,15 +131,15 @@ struct CompactionTests {
         #expect(try storage.recover(.first).terms.last.index == 2)
     }
 
-    @Test("The log leaves room on the disk for the next snapshot (D14)")
+    @Test("The file grows only as far as it may, and the reserve suits the disk (D14)")
     func room() throws {
         let descriptor = Glibc.open(place.environment, O_RDWR)
         defer { close(descriptor) }
         let size = fileSize
         var reserve = DiskReserve(descriptor: descriptor, fileSize: size, usedBytes: size)
-        let refusal = reserve.extend(to: size + 1, step: 0, leaving: 1 << 61, fault: nil)
+        let refusal = reserve.extend(to: size + 1, step: 0, fault: nil, growingBy: { 0 })
         #expect(refusal == ENOSPC && reserve.allocated == size && fileSize == size)
-        let result = reserve.extend(to: size + 1, step: 0, leaving: 0, fault: nil)
+        let result = reserve.extend(to: size + 1, step: 0, fault: nil, growingBy: { 1 << 20 })
         #expect(result == 0 && reserve.allocated > size)
         let space = DiskSpace(of: descriptor)
         #expect(space.available <= space.total)
@@ -173,7 +173,7 @@ struct CompactionTests {
     private static func suite(_ broken: MutationSwitch = MutationSwitch()) -> StorageConformance {
         var options = StorageConformanceOptions()
         options.recorder = .systemCalls
-        options.scratchFiles = ["raft.mdb-lock", "raft.mdb.new-lock", "LOCK"]
+        options.scratchFiles = ["LOCK"]
         // A compaction makes many system calls, and is the same after each commit.
         options.crashedCommits = 4
         let storage = TemporaryDirectory.options { $0.broken = broken }

@@ -16,8 +16,8 @@ struct ConformanceTests {
         var options = StorageConformanceOptions()
         options.recorder = .systemCalls
         options.keepsReserve = true
-        // The reader table in shared memory, and the lock file with the process id.
-        options.scratchFiles = ["raft.mdb-lock", "LOCK"]
+        // The lock file with the process id.
+        options.scratchFiles = ["LOCK"]
         // The transaction number on each meta page.
         options.uncheckedBytes = ["raft.mdb": [144..<152, 4240..<4248]]
         // Half of the damages are in the file OWNER.

@@ -86,43 +86,29 @@ struct FullDiskTests {
         #expect(try place.recovered().terms.last.index == next + 99)
     }
 
-    @Test("A test file shows whether the disk is full or has another error (D2, D4)")
-    func probe() throws {
-        try place.open().close()
-        let directory = DataDirectory(place.data)
-        #expect(!directory.isFull())
-        let recording = try #require(CrashRecorder.systemCalls.start(place.path))
-        defer { recording.stop() }
-        // The file can be created, but there is no space for its content.
-        for fault in [CallFault.noRoom(after: 0), .noRoom(after: 1), .shortWrite(after: 0)] {
-            recording.fail(fault)
-            #expect(directory.isFull())
-            recording.fail(nil)
-            #expect(!place.exists("raft.mdb.probe"))
-        }
-        recording.fail(.once(after: 1))
-        #expect(!directory.isFull())
+    @Test("A file that may not be larger counts as a full disk (D4)")
+    func fileTooLarge() throws {
+        let storage = try place.open(options)
+        defer { storage.close() }
+        try storage.commit([StorageBatch(group: .first, hardState: hardState(1))])
+        fault.set(.allocate, EFBIG)
+        #expect(fill(storage, from: 1).refusal?.code == .full)
     }
 
-    @Test("A start reports that there is no space for the table of readers, instead of crashing later (D4)")
-    func tableOfReaders() throws {
-        try place.open().close()
-        func allocated() -> Int {
-            var status = stat()
-            return stat(place.environment + "-lock", &status) == 0 ? Int(status.st_blocks) * 512 : -1
-        }
-        #expect(allocated() >= 1024 * 64)
-        #expect(truncate(place.environment + "-lock", 0) == 0)
+    @Test("A start needs no new file and no new space (D4)")
+    func start() throws {
+        let options = TemporaryDirectory.options { $0.journalBytes = 1 << 16 }
+        let first = try place.open(options)
+        try first.commit([StorageBatch(group: .first, entries: commands(1, 5))])
+        first.close()
+        #expect(!place.exists("raft.mdb-lock"), "LMDB would store into this file through a memory map")
         let recording = try #require(CrashRecorder.systemCalls.start(place.path))
         defer { recording.stop() }
         recording.fail(.noGrowth)
-        let refusal = storageError { _ = try place.open() }
-        recording.fail(nil)
-        #expect(refusal?.code == .full)
-        #expect(refusal?.message.contains("table of readers") == true)
-        let storage = try place.open()
+        let storage = try place.open(options)
         defer { storage.close() }
-        #expect(allocated() >= 1024 * 64)
+        try storage.commit([StorageBatch(group: .first, hardState: hardState(2))])
+        #expect(try storage.recover(.first).terms.last.index == 5)
     }
 
     @Test("The space of a sparse copy is allocated before it is used (D4)")

@@ -12,7 +12,7 @@ import Testing
 @Suite("The journal in front of LMDB")
 struct JournalTests {
     let place: TemporaryDirectory
-    private static let scratch = ["raft.mdb-lock", "LOCK"]
+    private static let scratch = ["LOCK"]
 
     init() throws { place = try TemporaryDirectory() }
 

@@ -40,7 +40,7 @@ struct OwnershipTests {
 
     @Test(
         "A link or a pipe instead of one of its files is refused, and nothing is written to it",
-        arguments: ["LOCK", "raft.mdb", "raft.mdb-lock", "DIRTY"], [false, true])
+        arguments: ["LOCK", "raft.mdb", "DIRTY"], [false, true])
     func trap(name: String, isPipe: Bool) throws {
         try place.open().close()
         let victim = place.path + "/victim"

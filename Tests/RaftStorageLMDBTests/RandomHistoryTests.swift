@@ -40,7 +40,7 @@ struct RandomHistoryTests {
             if Int.random(in: 0..<6, using: &dice) == 0 {
                 // In half of the cases, use the files as a killed process leaves them.
                 let isKilled = Bool.random(using: &dice)
-                let image = isKilled ? try DirectoryImage(of: place.data, skipping: ["raft.mdb-lock", "LOCK"]) : nil
+                let image = isKilled ? try DirectoryImage(of: place.data, skipping: ["LOCK"]) : nil
                 storage.close()
                 if let image {
                     ScratchDirectory.remove(place.data)

@@ -1,6 +1,9 @@
+import Glibc
 import RaftCore
+import RaftFiles
 import RaftMembership
 import RaftTesting
+import RaftTracing
 import Synchronization
 import TestHelpers
 import Testing
@@ -54,6 +57,39 @@ struct ReadingTests {
         #expect(code(11..<12) == .missing)
         #expect(code(1..<2, GroupID(rawValue: 2)) == .missing)
         #expect(code(6..<6) == .misuse)
+    }
+
+    @Test("One commit passes a slow reader, and the next ones do not reuse its pages")
+    func slowReader() throws {
+        try place.open().close()
+        let storage = try LMDBStorage(
+            in: DataDirectory(place.data), context: TemporaryDirectory.context, tracer: .silent,
+            options: TemporaryDirectory.options())
+        defer { storage.close() }
+        try storage.commit([StorageBatch(group: .first, entries: commands(1, 5, size: 3000))])
+        let (environment, groups) = try storage.usable()
+        let table = try #require(groups[.first]?.table)
+        let commits = Atomic(0)
+        let rewrite: @Sendable () -> Void = {
+            for term: Term in [2, 3, 4, 5, 6] {
+                let entries = commands(1, 5, term: term, size: 3000)
+                try? storage.commit([StorageBatch(group: .first, truncateAfter: 0, entries: entries)])
+                commits.add(1, ordering: .releasing)
+            }
+        }
+        let writer = try environment.read { transaction -> CheckThread in
+            let writer = CheckThread(rewrite)
+            while commits.load(ordering: .acquiring) == 0 { sched_yield() }
+            // The other commits get as long as commits of another storage take.
+            let other = try TemporaryDirectory()
+            let clock = try other.open()
+            defer { clock.close() }
+            for _ in 0..<10 { try clock.commit([StorageBatch(group: .first, hardState: hardState(1))]) }
+            #expect(try transaction.position(of: 3, in: table) == LogID(term: 1, index: 3))
+            return writer
+        }
+        writer.join()
+        #expect(try storage.recover(.first).terms.last == LogID(term: 6, index: 5))
     }
 
     @Test("Readers see only committed entries while commits run and the map grows")

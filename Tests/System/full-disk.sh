@@ -25,7 +25,12 @@ padding=$(printf "%${bytes}s" '' | tr ' ' x)
 export RAFTCTL_ENDPOINTS
 
 # fill DISK: uses all free space. The command asks for more than there is, and ext4 allocates what is left.
-fill() { fallocate -l 1G "$work/$1/filler" 2>/dev/null; }
+# Other file systems allocate nothing then, and are written full.
+fill() {
+    fallocate -l 1G "$work/$1/filler" 2>/dev/null
+    head -c 1G /dev/zero >>"$work/$1/filler.rest" 2>/dev/null
+    sync -f "$work/$1"
+}
 empty() { rm -f "$work/$1"/filler*; }
 left() { df --output=avail -k "$work/$1" | tail -n 1 | tr -d ' '; }
 
@@ -93,6 +98,19 @@ test_single_node() {
 
 test_single_node "another file fills ext4" other
 detach_disk disk1
+
+# btrfs needs room also where it overwrites, and a full XFS refuses to allocate space that a file already has.
+for kind in btrfs xfs; do
+    rm -f "$work/disk1.image"
+    truncate -s 400M "$work/disk1.image"
+    if "mkfs.$kind" -q "$work/disk1.image" >/dev/null 2>&1 && attach_disk disk1 2>/dev/null; then
+        test_single_node "another file fills $kind" other
+        detach_disk disk1
+    else
+        say "$kind is left out: this host cannot make or mount it"
+    fi
+done
+rm -f "$work/disk1.image"
 
 make_disk disk1 192
 fallocate -l 48M "$work/disk1/filler.ballast"

@@ -97,5 +97,5 @@ extension StorageBatch {
     fileprivate var changesLog: Bool { truncateAfter != nil || !entries.isEmpty }
 
     /// Whether the batch may be refused when the disk is full: it has entries, and nothing for which space is reserved.
-    fileprivate var mayBeRefused: Bool { !entries.isEmpty && repairs.isEmpty && snapshot == nil }
+    package var mayBeRefused: Bool { !entries.isEmpty && repairs.isEmpty && snapshot == nil }
 }

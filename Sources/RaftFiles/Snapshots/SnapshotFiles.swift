@@ -114,6 +114,14 @@ final class SnapshotFiles: SnapshotStore {
 extension DataDirectory {
     package func path(of file: SnapshotFile) -> String { path + "/" + file.name }
 
+    /// Returns the size of all bodies in the directory, also of unfinished ones, in bytes.
+    package func sizeOfSnapshots() -> Int {
+        ((try? snapshotFiles()) ?? []).reduce(0) { sum, file in
+            var status = stat()
+            return stat(path(of: file), &status) == 0 ? sum + Int(status.st_size) : sum
+        }
+    }
+
     /// Returns the files with bodies, in any order.
     /// - Parameter group: The group to list, or nil for all groups.
     func snapshotFiles(of group: GroupID? = nil) throws(StorageError) -> [SnapshotFile] {

@@ -13,12 +13,9 @@ struct DirectoryOpening {
     /// Opens the environment. The directory must be locked.
     func open() throws -> LMDBEnvironment {
         try directory.remove(directory.fresh)
-        try directory.remove(directory.fresh + "-lock")
         try directory.remove(directory.repair)
-        try directory.remove(directory.probe)
         // LMDB would follow links here.
         try Descriptor.checkPlain(directory.environment)
-        try Descriptor.checkPlain(directory.environment + "-lock")
         if try !directory.exists(directory.environment) {
             try create()
             try directory.remove(directory.dirtyFlag)
@@ -55,8 +52,9 @@ struct DirectoryOpening {
 
     /// Creates an environment under a temporary name first, so that a file called `raft.mdb` is always complete.
     private func create() throws {
+        try Descriptor(opening: directory.fresh, O_RDWR | O_CREAT).disableCopyOnWrite()
         try directory.translating {
-            let environment = try openEnvironment(directory.fresh, .exclusive, used: 0)
+            let environment = try openEnvironment(directory.fresh, .readWrite, used: 0)
             try environment.write { transaction in
                 try transaction.put(Schema.encodedVersion, as: Schema.format, in: transaction.openMain())
             }
@@ -134,6 +132,7 @@ struct DirectoryOpening {
     /// renamed to `raft.mdb`.
     func compact(_ environment: LMDBEnvironment) throws -> LMDBEnvironment {
         let file = try Descriptor(opening: directory.fresh, O_RDWR | O_CREAT | O_TRUNC)
+        file.disableCopyOnWrite()
         try directory.translating { try environment.copy(to: file.number) }
         if !options.broken.breaks(.compactWithoutSync) { try file.synchronize() }
         let pages = try PageFile(opening: directory.fresh)
@@ -141,10 +140,6 @@ struct DirectoryOpening {
         if let damage = PageVerifier.verify(pages).damage.first {
             throw StorageError(.damaged, "the copy of \(environment.path) is not usable: \(damage)")
         }
-        // LMDB's table of readers. Only this process uses it, so it needs no name. The one of the last compaction may
-        // still be in use, and must not be opened again.
-        try directory.remove(directory.fresh + "-lock")
-        defer { try? directory.remove(directory.fresh + "-lock") }
         return try openEnvironment(directory.environment, at: directory.fresh, .readWrite, used: used)
     }
 

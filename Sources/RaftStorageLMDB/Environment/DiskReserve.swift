@@ -15,20 +15,23 @@ struct DiskReserve {
     ///   They are allocated now; if that fails, the space after them does not count as allocated.
     init(descriptor: Int32, fileSize: Int, usedBytes: Int) {
         self.descriptor = descriptor
+        allocated = fileSize
+        // A full XFS refuses to allocate space that a file already has.
+        var status = stat()
+        if fstat(descriptor, &status) == 0, Int(status.st_blocks) * 512 >= fileSize { return }
         // Not `posix_fallocate`: on file systems without support it reads and writes a byte of every block.
         var refusal: Int32
         repeat { refusal = raft_fallocate(descriptor, fileSize) == 0 ? 0 : errno } while refusal == EINTR
-        let isFull = refusal == ENOSPC || refusal == EDQUOT
-        allocated = isFull ? min(usedBytes, fileSize) : fileSize
+        if refusal == ENOSPC || refusal == EDQUOT { allocated = min(usedBytes, fileSize) }
     }
 
     /// Allocates the first `size` bytes, and another `step` if there is room.
-    /// - Parameter rest: The room that must be left on the disk, for the bodies of snapshots (rule D14).
+    /// - Parameter most: Returns the number of bytes by which the file may grow.
     /// - Returns: 0, or the `errno` of the refusal.
-    mutating func extend(to size: Int, step: Int, leaving rest: Int, fault: Int32?) -> Int32 {
+    mutating func extend(to size: Int, step: Int, fault: Int32?, growingBy most: () throws -> Int) rethrows -> Int32 {
         guard size > allocated else { return 0 }
         if let fault { return fault }
-        let available = DiskSpace(of: descriptor).available - rest
+        let available = try most()
         var result = ENOSPC
         for target in [size + step, size] {
             let target = (target + 0xFFFF) & ~0xFFFF
@@ -55,11 +58,16 @@ struct DiskReserve {
 }
 
 /// The size of a file system, and the room that is left there, in bytes.
-struct DiskSpace {
+struct DiskSpace: Sendable {
     // Some file systems do not know their size. These values are so large that they limit nothing, and their sums do
     // not overflow.
     private(set) var total = 1 << 60
     private(set) var available = 1 << 60
+
+    init(total: Int, available: Int) {
+        self.total = total
+        self.available = available
+    }
 
     /// - Parameter descriptor: An open file on the file system.
     init(of descriptor: Int32) {

@@ -1,25 +1,27 @@
 import CLMDB
 import Glibc
 import RaftCore
+import Synchronization
 
 /// An open LMDB environment. Transactions are closures.
 ///
-/// Any number of threads may read, and one at a time may write, which LMDB enforces with a lock. Resizing moves the
-/// map, so it waits for all running transactions and delays new ones.
+/// Any number of threads may read, and one at a time may write. Resizing moves the map, so it waits for all running
+/// transactions and delays new ones.
+///
+/// LMDB's lock file is not used: LMDB stores into it through a memory map, which ends the process on a full
+/// copy-on-write disk (rule D4). The lock on the data directory keeps other processes out, and `TransactionOrder` does
+/// the rest.
 final class LMDBEnvironment: @unchecked Sendable {
-    // LMDB permits use of an environment from all threads. Only mdb_env_set_mapsize is unsafe beside other calls, and
-    // it runs under `gate`. `path` is constant.
+    // LMDB permits use of an environment from all threads, in the order that `order` keeps. Only mdb_env_set_mapsize is
+    // unsafe beside other calls, and it runs under `gate`. `path` is constant.
     private let pointer: OpaquePointer
     private let gate = ReadWriteLock()
+    private let order: TransactionOrder
+    /// The size of the map for a write without a limit.
+    private let fullSize: Atomic<Int>
     let path: String
 
-    enum Access {
-        case readWrite
-        /// For a new file that no other process can know yet. Has no table of readers.
-        case exclusive
-        /// Writes nothing, not even the table of readers.
-        case readOnly
-    }
+    enum Access { case readWrite, readOnly }
 
     /// - Parameters:
     ///   - path: The path of the file, also for error messages.
@@ -29,73 +31,62 @@ final class LMDBEnvironment: @unchecked Sendable {
         path: String, at present: String? = nil, access: Access, mapSize: Int, maximumTables: Int,
         broken: MutationSwitch = MutationSwitch()
     ) throws(LMDBError) {
-        let file = present ?? path
-        if access == .readWrite { try Self.allocateReaders(beside: file) }
         var made: OpaquePointer?
         try check("creating an environment", mdb_env_create(&made))
         guard let pointer = made else { throw LMDBError(result: .panic, operation: "creating an environment") }
-        var flags = MDB_NOSUBDIR | MDB_NOTLS
-        switch access {
-        case .readWrite: break
-        case .exclusive: flags |= MDB_NOLOCK
-        case .readOnly: flags |= MDB_NOLOCK | MDB_RDONLY
-        }
+        var flags = MDB_NOSUBDIR | MDB_NOTLS | MDB_NOLOCK
+        if access == .readOnly { flags |= MDB_RDONLY }
         if broken.breaks(.commitWithoutSync) { flags |= MDB_NOSYNC }
         if broken.breaks(.commitWithoutMetaSync) { flags |= MDB_NOMETASYNC }
         do {
             try check("setting the size of the map", mdb_env_set_mapsize(pointer, Self.rounded(mapSize)))
             try check("setting the number of tables", mdb_env_set_maxdbs(pointer, UInt32(maximumTables)))
-            try check("setting the number of readers", mdb_env_set_maxreaders(pointer, UInt32(Self.maximumReaders)))
-            try check("opening the environment", mdb_env_open(pointer, file, UInt32(flags), 0o600))
+            try check("opening the environment", mdb_env_open(pointer, present ?? path, UInt32(flags), 0o600))
         } catch {
             mdb_env_close(pointer)
             throw error
         }
+        var information = MDB_envinfo()
+        mdb_env_info(pointer, &information)
+        order = TransactionOrder(committed: information.me_last_txnid)
+        fullSize = Atomic(information.me_mapsize)
         self.pointer = pointer
         self.path = path
     }
 
     deinit { mdb_env_close(pointer) }
 
-    /// Allocates disk for LMDB's table of readers. LMDB writes to it through a memory map, and if the disk is full, a
-    /// write to a hole in the file ends the process.
-    private static func allocateReaders(beside path: String) throws(LMDBError) {
-        let file = open(path + "-lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard file >= 0 else { return }  // LMDB says what is wrong.
-        defer { close(file) }
-        var status = stat()
-        guard fstat(file, &status) == 0 else { return }
-        // At least as large as the file that LMDB makes.
-        let least = maximumReaders * 64
-        let isThere = status.st_size >= least
-        var result: Int32
-        repeat {
-            result = posix_fallocate(file, 0, isThere ? status.st_size : off_t(least + 4096))
-        } while result == EINTR
-        // An existing file has been used, so its pages are already allocated.
-        if !isThere, result == ENOSPC || result == EDQUOT {
-            try check("allocating the table of readers", result)
-        }
-    }
-
-    private static let maximumReaders = 1024
-
-    /// Runs `body` on one unchanging view of the committed data.
+    /// Runs `body` on one unchanging view of the committed data. `body` must not write to this environment.
     func read<Result>(_ body: (Transaction) throws -> Result) throws -> Result {
-        try gate.reading {
-            let transaction = try begin(UInt32(MDB_RDONLY))
-            // A read transaction has nothing to commit. Aborting also frees its slot in the table of readers.
-            defer { mdb_txn_abort(transaction.pointer) }
-            return try body(transaction)
+        try gate.reading { () throws -> Result in
+            while true {
+                let committed = order.beginRead()
+                defer { order.endRead(of: committed) }
+                let transaction = try begin(UInt32(MDB_RDONLY))
+                // A read transaction has nothing to commit.
+                defer { mdb_txn_abort(transaction.pointer) }
+                if mdb_txn_id(transaction.pointer) == committed || !order.waitForWrite(after: committed) {
+                    return try body(transaction)
+                }
+            }
         }
     }
 
     /// Runs `body` and commits its changes, which are durable when this returns. If it throws, nothing is changed.
-    /// - Parameter veto: Called after `body`. A number other than nil fails the commit with that error.
+    /// - Parameters:
+    ///   - limit: The offset in the file from which on no new pages are taken. The error then is `mapFull`.
+    ///   - veto: Called after `body`. A number other than nil fails the commit with that error.
     func write<Result>(
-        veto: () -> Int32? = { nil }, _ body: (Transaction) throws -> Result
+        within limit: Int? = nil, veto: () -> Int32? = { nil }, _ body: (Transaction) throws -> Result
     ) throws -> Result {
-        try gate.reading {
+        try limitMap(to: limit)
+        return try gate.reading {
+            order.beginWrite()
+            defer {
+                var information = MDB_envinfo()
+                mdb_env_info(pointer, &information)
+                order.endWrite(committed: information.me_last_txnid)
+            }
             let transaction = try begin(0)
             let result: Result
             do {
@@ -106,12 +97,27 @@ final class LMDBEnvironment: @unchecked Sendable {
                 throw error
             }
             // Writes and syncs the pages, then the meta page. Frees the transaction in any case.
-            try check("committing", mdb_txn_commit(transaction.pointer))
+            errno = 0
+            let outcome = mdb_txn_commit(transaction.pointer)
+            // LMDB also returns EIO, without an error of the system, for a write that a full disk has cut short.
+            try check("committing", outcome == EIO && errno != EIO ? ENOSPC : outcome)
             return result
         }
     }
 
-    /// Writes the data to an empty file, without the free pages. Does not sync it.
+    /// Makes the map end at `limit`, or gives it its full size again. LMDB has no other way to limit a transaction.
+    private func limitMap(to limit: Int?) throws(LMDBError) {
+        let present = information.me_mapsize
+        let wanted = min(mapSize, limit.map { Self.rounded(max($0, usedBytes)) } ?? .max)
+        guard wanted < present || wanted > present && Self.refusal(ofAddressSpace: wanted - present) == nil else {
+            return
+        }
+        // Another thread may have grown the map in the meantime.
+        let result = gate.writing { mdb_env_set_mapsize(pointer, limit == nil ? mapSize : wanted) }
+        try check("resizing the map", result)
+    }
+
+    /// Writes the data to an empty file, without the free pages. Does not sync it. Not during a write.
     func copy(to descriptor: Int32) throws(LMDBError) {
         let result = gate.reading { mdb_env_copyfd2(pointer, descriptor, UInt32(MDB_CP_COMPACT)) }
         try check("copying the data", result)
@@ -139,7 +145,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     // MARK: Size
     // LMDB reads these numbers from the map. Not within `read` and `write`, whose lock they take again.
 
-    var mapSize: Int { information.me_mapsize }
+    var mapSize: Int { fullSize.load(ordering: .relaxed) }
 
     /// The number of bytes in the file up to the last page ever used.
     var usedBytes: Int { (information.me_last_pgno + 1) * pageSize }
@@ -178,7 +184,11 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     /// Enlarges the map to at least `size` bytes. Waits for running transactions.
     func grow(to size: Int) throws(LMDBError) {
-        let result = gate.writing { mdb_env_set_mapsize(pointer, Self.rounded(size)) }
+        let result = gate.writing { () -> Int32 in
+            let size = max(mapSize, Self.rounded(size))
+            fullSize.store(size, ordering: .relaxed)
+            return mdb_env_set_mapsize(pointer, size)
+        }
         try check("growing the map", result)
     }
 

@@ -11,14 +11,11 @@ struct LMDBResult: RawRepresentable, Hashable, Sendable {
     static let mapFull = LMDBResult(rawValue: MDB_MAP_FULL)
     static let panic = LMDBResult(rawValue: MDB_PANIC)
     static let noSpace = LMDBResult(rawValue: ENOSPC)
-    static let quotaExceeded = LMDBResult(rawValue: EDQUOT)
-    /// An error of the device. LMDB also returns it for a write that was cut short.
-    static let deviceError = LMDBResult(rawValue: EIO)
 
     /// The matching code of `StorageError`.
     var code: StorageError.Code {
         switch rawValue {
-        case ENOSPC, EDQUOT, MDB_MAP_FULL: .full
+        case ENOSPC, EDQUOT, EFBIG, MDB_MAP_FULL: .full
         case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INVALID, MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_INCOMPATIBLE: .damaged
         case MDB_VERSION_MISMATCH: .tooNew
         default: .io

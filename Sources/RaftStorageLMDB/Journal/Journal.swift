@@ -47,6 +47,7 @@ final class Journal: @unchecked Sendable {
     /// - Throws: `StorageError`; code `full` or `refused` if there is no new file.
     static func create(at path: String, environment: UInt64, blocks: Int, broken: MutationSwitch) throws -> Journal {
         let file = try Descriptor.replacing(path) { file in
+            file.disableCopyOnWrite()
             let zeros = [UInt8](repeating: 0, count: 256 * blockSize)
             for start in stride(from: 0, to: blocks, by: 256) {
                 let count = min(256, blocks - start) * blockSize
@@ -90,12 +91,15 @@ final class Journal: @unchecked Sendable {
     // MARK: Writing
 
     /// Writes a record and syncs it.
+    /// - Parameter spare: The number of blocks that must stay free.
     /// - Returns: The number of blocks that it fills, or nil if too few are free; nothing was written then.
     /// - Throws: `StorageError`; code `full` if the file system had no room, although the file has its size.
-    func append(_ batches: [StorageBatch], as number: UInt64) throws(StorageError) -> Int? {
+    func append(_ batches: [StorageBatch], as number: UInt64, leaving spare: Int) throws(StorageError) -> Int? {
         let bytes = encode(batches, as: number)
         let count = bytes.count / Self.blockSize
         guard let start = place(for: count) else { return nil }
+        let gap = (records.first?.start ?? start) - (start + count)
+        guard (gap < 0 ? gap + blocks - 1 : gap) >= spare else { return nil }
         let error: StorageError? = bytes.withUnsafeBytes { bytes in
             do throws(StorageError) {
                 try file.write(bytes, at: UInt64(start * Self.blockSize))
@@ -114,6 +118,29 @@ final class Journal: @unchecked Sendable {
         records.append(Record(number: number, start: start))
         next = start + count
         return count
+    }
+
+    /// Goes on after records of the last process that LMDB has no room for. Their blocks are not used again before the
+    /// last of them is released.
+    func keep(_ numbers: ClosedRange<UInt64>) throws {
+        var bytes = [UInt8](repeating: 0, count: blocks * Self.blockSize)
+        _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
+        try bytes.withUnsafeBytes { bytes in
+            for start in 1..<blocks {
+                let rest = UnsafeRawBufferPointer(rebasing: bytes[(start * Self.blockSize)...])
+                guard let (number, content) = record(rest) else { continue }
+                if number == numbers.lowerBound { records = [Record(number: numbers.upperBound, start: start)] }
+                guard number == numbers.upperBound else { continue }
+                let count = (Self.frameSize + content.count + Self.blockSize - 1) / Self.blockSize
+                next = start + count
+                // Its sync may not have returned, or have failed. Only bytes that are written again are sure to reach
+                // the disk (rule D2).
+                try file.write(
+                    UnsafeRawBufferPointer(rebasing: rest[..<(count * Self.blockSize)]),
+                    at: UInt64(start * Self.blockSize))
+            }
+        }
+        try file.synchronizeData()
     }
 
     /// Allows the blocks of all records up to `number` to be used again.

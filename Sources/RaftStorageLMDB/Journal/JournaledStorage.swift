@@ -9,6 +9,9 @@ import Synchronization
 ///
 /// LMDB alone needs two syncs for a commit, one after the other. This storage does for a commit: `check`,
 /// `Journal.append`, `LogCopier.add`.
+///
+/// Entries go into the journal only if LMDB is certain to have room for them; otherwise LMDB itself decides. If a copy
+/// still finds no room, the commits stay in the journal, also over a restart, and further entries are refused.
 final class JournaledStorage: CompleteStorage {
     private let lmdb: LMDBStorage
     /// The journal, or nil once closed.
@@ -38,7 +41,11 @@ final class JournaledStorage: CompleteStorage {
             if options.broken.breaks(.forgetJournal) { (batches, last) = ([], note.record) }
             if last > note.record {
                 note.record = last
-                try lmdb.commit(batches, noting: note, isPromised: true)
+                do {
+                    try lmdb.commit(batches, noting: note, isPromised: true)
+                } catch let error as StorageError where error.code == .full && lmdb.isUsable {
+                    return try resume(lmdb, with: batches, in: journal, through: note)
+                }
             }
         } else if (try? journal?.commits(after: note.record))?.last != note.record {
             // An older copy of the environment was put back. These records would mix with new ones (rule D8).
@@ -67,6 +74,21 @@ final class JournaledStorage: CompleteStorage {
             return lmdb
         }
         return try JournaledStorage(lmdb, journal: journal, note: note, options: options)
+    }
+
+    /// Returns a storage in which the commits of the last process still wait, because LMDB has no room (rule D10).
+    /// - Parameter note: The note that LMDB will have when they are copied.
+    private static func resume(
+        _ lmdb: LMDBStorage, with batches: [StorageBatch], in journal: Journal, through note: JournalNote
+    ) throws -> JournaledStorage {
+        try journal.keep(((lmdb.journalNote?.record ?? 0) + 1)...note.record)
+        // They wait as one commit, with the number of the last.
+        var before = note
+        before.record -= 1
+        let storage = try JournaledStorage(lmdb, journal: journal, note: before, options: lmdb.options)
+        storage.copier.add(batches, leadingTo: try storage.check(batches), room: 0, blocks: 0)
+        _ = try storage.copyIfThereIsRoom()
+        return storage
     }
 
     private init(_ lmdb: LMDBStorage, journal: Journal, note: JournalNote, options: LMDBOptions) throws {
@@ -108,16 +130,19 @@ final class JournaledStorage: CompleteStorage {
         // Everything that could refuse the commit comes before its record is written (rule D12).
         let isUnchecked = options.broken.breaks(.journalUnchecked)
         let states = isUnchecked ? batches.map { _ in GroupState() } : try check(batches)
-        let room = isUnchecked ? 0 : try makeRoom(for: batches)
+        let hasEntries = batches.contains { !$0.entries.isEmpty }
+        let room = isUnchecked || !hasEntries ? LMDBStorage.Room() : try makeRoom(for: batches)
         // Repairs are rare, and the entries around them are in LMDB.
-        guard journal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
+        guard room.isCertain, journal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
             return try copier.commitDirectly(batches)
         }
+        // Votes and purges must find room here while LMDB has none, and so must the no-op of a new leader (rule D12).
+        let spare = hasEntries ? journal.blocks / (copier.lacksRoom ? 16 : 8) : 0
         var blocks: Int?
         do {
             while blocks == nil {
                 journal.release(through: options.broken.breaks(.reuseUncopied) ? copier.last : copier.lastCopied)
-                blocks = try journal.append(batches, as: copier.last + 1)
+                blocks = try journal.append(batches, as: copier.last + 1, leaving: spare)
                 if blocks == nil { try copier.copyAll() }
             }
         } catch let error as StorageError where error.code == .full {
@@ -125,11 +150,11 @@ final class JournaledStorage: CompleteStorage {
             return try copier.commitDirectly(batches)
         } catch {
             // No later sync can tell whether the record is on disk (rule D2).
-            guard (try? lmdb.usable()) != nil else { throw error }
+            guard lmdb.isUsable else { throw error }
             throw lmdb.fail(with: error as? StorageError ?? StorageError(.io, "\(error)"))
         }
-        copier.add(batches, leadingTo: states, room: room, blocks: blocks ?? 0)
-        if let step = options.copyStep, copier.last - copier.lastCopied >= step { try copier.copyAll() }
+        copier.add(batches, leadingTo: states, room: room.need, blocks: blocks ?? 0)
+        if let step = options.copyStep, copier.last - copier.lastCopied >= step { _ = try copyIfThereIsRoom() }
     }
 
     /// Returns the state of the batch's group after each batch.
@@ -167,21 +192,37 @@ final class JournaledStorage: CompleteStorage {
         }
     }
 
-    /// Makes sure that LMDB has room for `batches` beside everything that waits.
-    /// - Returns: The room that `batches` need, in bytes.
-    private func makeRoom(for batches: [StorageBatch]) throws -> Int {
+    /// Makes room in LMDB for batches with entries. Unless it is certain, nothing waits afterwards.
+    private func makeRoom(for batches: [StorageBatch]) throws -> LMDBStorage.Room {
         do {
-            return try lmdb.makeRoom(for: batches, beside: copier.room)
-        } catch let error as StorageError where error.code == .full {
+            if !copier.lacksRoom {
+                let room = try lmdb.makeRoom(for: batches, beside: copier.room)
+                if room.isCertain { return room }
+            }
+        } catch let error as StorageError where error.code == .full {}
+        do {
             // What waits may need less, and a purge among it gives room.
             try copier.copyAll()
-            return try lmdb.makeRoom(for: batches, beside: 0)
+        } catch let error as StorageError where error.code == .full && lmdb.isUsable {
+            // A leader answers no reads before its no-op is stored. The journal keeps it with the others.
+            guard batches.allSatisfy({ !$0.mayBeRefused || $0.entries.mayUseReserve }) else { throw error }
+            return LMDBStorage.Room()
+        }
+        return try lmdb.makeRoom(for: batches)
+    }
+
+    /// Copies everything that waits. Returns false if LMDB has no room for it.
+    private func copyIfThereIsRoom() throws -> Bool {
+        do {
+            try copier.copyAll()
+            return true
+        } catch let error as StorageError where error.code == .full {
+            return false
         }
     }
 
     func hasRoom(forEntries bytes: Int) throws -> Bool {
-        try copier.copyAll()
-        return try lmdb.hasRoom(forEntries: bytes)
+        try copyIfThereIsRoom() && lmdb.hasRoom(forEntries: bytes)
     }
 
     func whenCopied(_ action: @escaping @Sendable () -> Void) { copier.whenCopied(action) }

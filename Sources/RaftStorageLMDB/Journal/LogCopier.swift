@@ -2,6 +2,7 @@ import RaftCore
 import RaftFiles
 import RaftMembership
 import RaftThreads
+import RaftTracing
 
 /// Copies commits from the journal to LMDB, many in one transaction (rule D9).
 ///
@@ -28,6 +29,8 @@ final class LogCopier: Sendable {
         var blocks = 0
         /// Whether a thread is copying.
         var isCopying = false
+        /// Whether the last copy found no room.
+        var lacksRoom = false
         /// Whether the thread waits for a first commit.
         var isIdle = false
         var isStopping = false
@@ -65,6 +68,8 @@ final class LogCopier: Sendable {
     var lastCopied: UInt64 { waiting.withLock { $0.lastCopied } }
     /// The room in LMDB that all waiting commits need, in bytes.
     var room: Int { waiting.withLock { $0.room + $0.roomCopying } }
+    /// Whether commits wait because LMDB has no room for them.
+    var lacksRoom: Bool { waiting.withLock { $0.lacksRoom } }
     /// The states of all groups after the last commit.
     var states: [GroupID: GroupState] { waiting.withLock { $0.groups.mapValues(\.state) } }
 
@@ -205,16 +210,27 @@ final class LogCopier: Sendable {
         do {
             try lmdb.commit(batches, noting: note(through: last), isPromised: true)
         } catch {
-            waiting.withLock { $0.isCopying = false }
-            waiting.signal()
-            guard let error = error as? StorageError, error.code != .full, (try? lmdb.usable()) != nil else {
-                throw error
+            let isFull = (error as? StorageError)?.code == .full
+            let wasFull = waiting.withLock { waiting in
+                defer { waiting.lacksRoom = isFull }
+                waiting.isCopying = false
+                return waiting.lacksRoom
             }
+            waiting.signal()
+            if isFull, !wasFull {
+                lmdb.tracer.error(
+                    .diskFull,
+                    "acknowledged writes stay in the write-ahead log until there is room for them: \(error); free "
+                        + "space on that disk, and do not remove \(lmdb.directory.journal)",
+                    fields: [.reason("\(error)")])
+            }
+            guard let error = error as? StorageError, !isFull, lmdb.isUsable else { throw error }
             // The commits were checked before they went to the journal, so this cannot be mended here.
             throw lmdb.fail(with: error)
         }
         let actions = waiting.withLock { waiting in
             waiting.copying = []
+            waiting.lacksRoom = false
             waiting.roomCopying = 0
             waiting.lastCopied = last
             for group in waiting.groups.keys { waiting.groups[group]?.drop(through: last) }

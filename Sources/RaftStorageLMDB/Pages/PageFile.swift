@@ -82,6 +82,7 @@ struct PageFile: ~Copyable {
     /// - Parameter progressed: Called after each piece.
     func copy(to path: String, progressed: () -> Void) throws {
         let target = try Descriptor(opening: path, O_RDWR | O_CREAT | O_TRUNC)
+        target.disableCopyOnWrite()
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
         var offset: UInt64 = 0
         while offset < usedBytes {

@@ -1,0 +1,159 @@
+import Glibc
+import RaftCore
+import RaftFiles
+import RaftTracing
+import Synchronization
+
+// Decides whether entries fit, before they are written (rules D4, D12, D14).
+//
+// Only the allocated space after the last used page is certain room. Free pages may be scattered, and a large entry
+// needs consecutive ones: only a transaction can tell whether it fits there.
+extension LMDBStorage {
+    /// The room for a commit.
+    struct Room {
+        /// The most that its batches need, in bytes.
+        var need = 0
+        /// The offset in the file from which on it must take no new pages; nil if the file can grow.
+        var limit: Int?
+        /// Whether it fits without any free page.
+        var isCertain = true
+    }
+
+    func hasRoom(forEntries bytes: Int) throws -> Bool {
+        try compactIfUseful()
+        let (environment, _) = try usable()
+        // The commit decides; asking for all that it may need would refuse large entries for ever. The margin is for
+        // a disk that is nearly full: it gains a few pages with each commit, and would be full at every other one.
+        let need = 64 * environment.pageSize + 2 * bytes + reserve / 4
+        do {
+            _ = try makeRoom(for: need, leaving: reserve, in: environment)
+            return true
+        } catch let error as StorageError where error.code == .full {
+            return false
+        }
+    }
+
+    /// Makes sure that map and disk have room for `batches`, before anything is written. Batches with entries must also
+    /// leave the reserve. They may use half of it if they contain a no-op or a configuration (rule D4).
+    /// - Parameters:
+    ///   - waiting: The room that earlier batches need which are not written yet, in bytes.
+    ///   - isPromised: Whether the batches may use the whole reserve.
+    func makeRoom(for batches: [StorageBatch], beside waiting: Int = 0, isPromised: Bool = false) throws -> Room {
+        let (environment, _) = try usable()
+        let page = environment.pageSize
+        var need = 0
+        func count(_ entries: EntryBatch) {
+            guard !entries.isEmpty else { return }
+            let bytes = entries.byteCount + 24 * entries.count
+            // Entries that do not fit on a shared page have their own pages, the last of which is partly empty.
+            let large = entries.byteCount / max(1, page / 4)
+            need += bytes + bytes / 4 + min(entries.count, large) * page
+        }
+        for batch in batches {
+            count(batch.repairs)
+            count(batch.entries)
+        }
+        // Repairs need no more room than the entries that they replace, so they may use the reserve like a hard state.
+        let mayBeRefused = !isPromised && batches.contains(where: \.mayBeRefused)
+        var room = try makeRoom(
+            for: 64 * page + waiting + need, leaving: mayBeRefused ? share(for: batches) : nil, in: environment)
+        room.need = need
+        return room
+    }
+
+    /// Returns how much of the reserve entries must leave.
+    private func share(for batches: [StorageBatch]) -> Int {
+        batches.contains { $0.entries.mayUseReserve } ? reserve / 2 : reserve
+    }
+
+    /// - Parameter left: The room that must remain afterwards, or nil to accept the batches in any case.
+    private func makeRoom(
+        for need: Int, leaving left: @autoclosure () -> Int?, in environment: LMDBEnvironment
+    ) throws -> Room {
+        let used = environment.usedBytes
+        let target = used + need + reserve
+        var limit = options.maximumMapSize
+        let refusal = try disk.withLock { disk -> Int32 in
+            // A compaction has just replaced the file, and allocated space to the new one.
+            guard disk.descriptor == environment.descriptor else { return 0 }
+            let size = min(target, limit)
+            return try disk.extend(to: size, step: min(reserve / 4, limit - size), fault: options.faults?(.allocate)) {
+                let space = options.space(around: environment)
+                // A log of some size is needed also to make the state smaller.
+                guard target > 2 * reserve else { return space.available - reserve }
+                // The state can grow by all that is in the log. Snapshots come long before that is a quarter of the
+                // disk, unless the state machine takes none.
+                let live = try used - directory.translating { try environment.freeBytes() }
+                let growth = min(max(0, live) + need, space.total / 4)
+                return space.available - max(reserve, roomForSnapshots(growingBy: growth) + reserve / 4)
+            }
+        }
+        var noMap: StorageError?
+        if target > environment.mapSize, environment.mapSize < limit {
+            do {
+                try grow(environment, to: max(2 * environment.mapSize, target))
+            } catch let error as StorageError where error.code == .full {
+                noMap = error
+                limit = environment.mapSize
+            }
+        }
+        guard refusal != 0 || target > limit, let left = left() else { return Room() }
+        if options.broken.breaks(.ignoreFullDisk) { return Room() }
+        // The file cannot grow, but free pages within it may be enough.
+        let allocated = min(disk.withLock { $0.allocated }, limit)
+        let free = try directory.translating { try environment.freeBytes() }
+        guard max(0, allocated - used) + free >= need + left else {
+            guard refusal == 0 else { throw StorageError(system: refusal, "allocate space in", environment.path) }
+            throw noMap ?? mapIsFull(environment)
+        }
+        // Half of what must remain stays in one piece.
+        let end = allocated - left / 2
+        return Room(limit: end, isCertain: used + need <= end)
+    }
+
+    /// The size of the bodies of the newest snapshots, in bytes.
+    private var sizeOfState: Int {
+        ((try? usable())?.1 ?? [:]).values.reduce(0) { $0 + Int(min($1.snapshot?.size ?? 0, 1 << 50)) }
+    }
+
+    /// Returns the free disk space that the next snapshots need, in bytes. A body that is being written already has a
+    /// part of it.
+    /// - Parameter growth: The number of bytes by which they may be larger than the newest ones.
+    func roomForSnapshots(growingBy growth: Int) -> Int { 2 * sizeOfState + growth - directory.sizeOfSnapshots() }
+
+    /// Returns the number of bytes that entries may take: the size that the file can have, without the reserve, and
+    /// without the space for the bodies of the next snapshots.
+    func logRoom() -> UInt64? {
+        guard let (environment, _) = try? usable() else { return nil }
+        var status = stat()
+        guard fstat(environment.descriptor, &status) == 0 else { return nil }
+        let growth = max(0, options.space(around: environment).available - reserve - roomForSnapshots(growingBy: 0))
+        return UInt64(max(0, min(options.maximumMapSize, Int(status.st_size) + growth) - reserve))
+    }
+
+    /// - Throws: `full` if the system refuses the address space. The map then keeps its size.
+    func grow(_ environment: LMDBEnvironment, to size: Int) throws {
+        let size = min(size, options.maximumMapSize)
+        if let refusal = options.faults?(.map) ?? LMDBEnvironment.refusal(ofAddressSpace: size) {
+            throw StorageError(
+                .full,
+                """
+                \(environment.path) needs \(size) bytes of address space, and the system refuses them: \
+                \(String(cString: strerror(refusal))) (error \(refusal)); raise the limit of the process (RLIMIT_AS)
+                """)
+        }
+        try directory.translating { try environment.grow(to: size) }
+        tracer.info(
+            .mapGrown, "the map of \(environment.path) has grown to \(size) bytes",
+            fields: [.path(environment.path), .bytes(UInt64(size))])
+    }
+
+    func mapIsFull(_ environment: LMDBEnvironment) -> StorageError {
+        StorageError(
+            .full,
+            """
+            \(environment.path) has no room left: \(environment.usedBytes) bytes are in use, it may have \
+            \(options.maximumMapSize)
+            """)
+    }
+}
