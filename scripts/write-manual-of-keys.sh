@@ -28,7 +28,8 @@ prints all settings, and the source of each value.
 .BR tracing.level ,
 .BR tracing.modules ,
 .BR clients.maximumConnections ,
-.B clients.drain
+.BR clients.drain ,
+.B tls.revokedKeys
 and
 .B node.handover
 can be changed while the node runs, with systemctl reload $daemon@N. Other settings take effect at the next start. Certificates whose

@@ -8,10 +8,11 @@ import Synchronization
 ///
 /// Looks at the files every minute, on a thread of its own, and loads them when they have changed. New connections use
 /// the new certificates at once. Older ones get the event ``CertificateEvent/replaced(closesIn:)``, and are closed when
-/// `maximumAge` has passed. Each connection ends when the certificate of one of its ends expires.
+/// `maximumAge` has passed. Each connection ends when a certificate of one of its ends expires, also that of an
+/// authority, or when a key of the other end is revoked.
 ///
-/// Records in the journal that certificates were replaced or cannot be loaded, and 30, 7 and 1 days before the
-/// certificate expires. May be used from any thread.
+/// Records in the journal that certificates were replaced or cannot be loaded, and 30, 7 and 1 days before a
+/// certificate expires that is in use. May be used from any thread.
 package final class Certificates: Sendable {
     private struct State {
         var loaded: LoadedCertificates
@@ -21,10 +22,18 @@ package final class Certificates: Sendable {
         var loadedAt = MonotonicClock.nanoseconds()
         /// The owner that the certificate must have. Nil if any will do.
         var owner: CertifiedIdentity?
-        /// The number of days before the expiry of which the last warning told.
-        var warnedDays: Int64?
+        var revoked: Set<KeyFingerprint>
+        /// The trusted authorities that have verified other processes since the files were loaded.
+        var watched: Set<Expiry> = []
+        /// For each certificate, the number of days before its expiry of which the last warning told.
+        var warnedDays: [Expiry: Int64] = [:]
         /// The last reason why changed files were not loaded.
         var objection: TransportError?
+        /// The open connections, by their gate.
+        var channels: [ObjectIdentifier: any Channel] = [:]
+
+        /// The expiry of each certificate that is in use, the earliest first.
+        var expiries: [Expiry] { watched.union(loaded.expiries).sorted { $0.time < $1.time } }
     }
 
     package let files: TLSFiles
@@ -48,8 +57,10 @@ package final class Certificates: Sendable {
         self.files = files
         self.maximumAge = maximumAge
         self.tracer = tracer
-        self.clock = clock ?? { WallClock.nanoseconds() }
-        state = Mutex(State(loaded: try LoadedCertificates(files, try FileContents(files))))
+        let clock = clock ?? { WallClock.nanoseconds() }
+        self.clock = clock
+        let loaded = try LoadedCertificates(files, try FileContents(files), at: Int64(clock() / 1_000_000_000))
+        state = Mutex(State(loaded: loaded, revoked: try KeyFingerprint.set(files.revokedKeys)))
         warnOfExpiry()
         scheduleLook()
     }
@@ -57,28 +68,49 @@ package final class Certificates: Sendable {
     /// The owner of the certificate.
     package var identity: CertifiedIdentity { state.withLock { $0.loaded.identity } }
 
-    /// The time until this process's certificate expires. Negative after that.
+    /// The time until the first certificate expires that is in use: this process's own, or that of an authority.
+    /// Negative after that.
     package var timeToExpiry: Duration {
-        .seconds(state.withLock { $0.loaded.expiry } - secondsSince1970)
+        .seconds(state.withLock { $0.expiries.first?.time ?? 0 } - secondsSince1970)
     }
 
     /// The time of day, with which the validity of certificates is compared.
     var secondsSince1970: Int64 { Int64(clock() / 1_000_000_000) }
 
-    /// Demands that the certificate belongs to `owner`, now and after each replacement.
+    /// Demands that the certificate belongs to `owner`, and that the files can complete a handshake with themselves,
+    /// now and after each replacement.
     ///
-    /// - Throws: One line that names the file, its owner and the right one.
+    /// A certificate that has expired or is not valid yet only causes a warning. The clock may be wrong after a boot,
+    /// and a node that runs loads renewed files by itself.
+    /// - Throws: One line that names the file and the cause.
     package func require(_ owner: CertifiedIdentity) throws(TransportError) {
-        let present = state.withLock { state in
+        let (loaded, revoked) = state.withLock { state in
             if state.loaded.identity == owner { state.owner = owner }
-            return state.loaded.identity
+            return (state.loaded, state.revoked)
         }
-        try check(present, owner)
+        try Self.check(loaded, of: owner, in: files)
+        if let objection = loaded.defect ?? loaded.revocation(by: revoked) { throw TransportError(objection) }
     }
 
-    private func check(_ present: CertifiedIdentity, _ owner: CertifiedIdentity) throws(TransportError) {
-        guard present != owner else { return }
-        throw TransportError("certificate \(files.certificate) belongs to \(present): use the one of \(owner)")
+    /// Throws one line with the cause if `owner` could not connect with these files now.
+    /// - Parameter withKey: Whether to read the private key. Without it, everything else is checked.
+    package static func check(_ files: TLSFiles, of owner: CertifiedIdentity, withKey: Bool = true)
+        throws(TransportError)
+    {
+        let now = Int64(WallClock.nanoseconds() / 1_000_000_000)
+        let revoked = try KeyFingerprint.set(files.revokedKeys)
+        let loaded = try LoadedCertificates(files, try FileContents(files, withKey: withKey), at: now)
+        try check(loaded, of: owner, in: files)
+        if let objection = loaded.defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
+            throw TransportError(objection)
+        }
+    }
+
+    private static func check(_ loaded: LoadedCertificates, of owner: CertifiedIdentity, in files: TLSFiles)
+        throws(TransportError)
+    {
+        guard loaded.identity != owner else { return }
+        throw TransportError("certificate \(files.certificate) belongs to \(loaded.identity): use the one of \(owner)")
     }
 
     /// Loads the files if they have changed, for example after SIGHUP. Reads files, so do not call it on an event loop.
@@ -91,24 +123,44 @@ package final class Certificates: Sendable {
     }
 
     private func loadIfChanged() throws(TransportError) -> Bool {
+        let now = secondsSince1970
+        if state.withLock({ $0.loaded.isOutdated(at: now) }) { renewContexts() }
         let contents = try FileContents(files)
-        let (present, owner) = state.withLock { ($0.loaded, $0.owner) }
-        guard contents != present.contents else { return false }
-        let loaded = try LoadedCertificates(files, contents)
-        if let owner { try check(loaded.identity, owner) }
-        if let objection = loaded.objection(toReplacing: present, at: secondsSince1970) {
-            throw TransportError("certificate \(files.certificate) \(objection)")
+        let (present, owner, revoked) = state.withLock { ($0.loaded, $0.owner, $0.revoked) }
+        guard contents != present.contents else {
+            if let objection = present.revocation(by: revoked) { throw TransportError(objection) }
+            return false
+        }
+        let loaded = try LoadedCertificates(files, contents, at: now)
+        if let owner { try Self.check(loaded, of: owner, in: files) }
+        // A client that uses the certificate of a member may never have trusted its authority.
+        let defect = owner != nil || present.defect == nil ? loaded.defect : nil
+        if let objection = defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
+            throw TransportError(objection)
         }
         state.withLock { state in
             state.loaded = loaded
             state.replacements += 1
             state.loadedAt = MonotonicClock.nanoseconds()
-            state.warnedDays = nil
+            state.watched = []
+            state.warnedDays = [:]
         }
         tracer.notice(
             .certificatesReplaced, "new certificates are in use: \(files.certificate) belongs to \(loaded.identity)")
         warnOfExpiry()
         return true
+    }
+
+    /// Loads the present contents again. That chooses the authorities that are valid now, and no earlier connection can
+    /// be resumed any more. Call it with the lock `loading`.
+    private func renewContexts() {
+        let contents = state.withLock { $0.loaded.contents }
+        // They were loaded before.
+        guard let loaded = try? LoadedCertificates(files, contents, at: secondsSince1970) else { return }
+        state.withLock { state in
+            if state.loaded.expiries != loaded.expiries { state.watched = [] }
+            state.loaded = loaded
+        }
     }
 
     private func scheduleLook() {
@@ -136,18 +188,60 @@ package final class Certificates: Sendable {
     }
 
     private func warnOfExpiry() {
-        let left = timeToExpiry.components.seconds
-        guard let days = [0, 1, 7, 30].first(where: { left <= $0 * 86_400 }) else { return }
-        let isNew = state.withLock { state in
-            defer { state.warnedDays = days }
-            return state.warnedDays != days
+        let now = secondsSince1970
+        let (loaded, expiries) = state.withLock { ($0.loaded, $0.expiries) }
+        func warn(_ problem: String, advice: String = "", of expiry: Expiry, days: Int64) {
+            guard state.withLock({ $0.warnedDays.updateValue(days, forKey: expiry) }) != days else { return }
+            tracer.warning(.certificateExpiring, "\(problem)\(advice)", fields: [.reason(problem)])
         }
-        guard isNew else { return }
-        let problem =
-            left <= 0
-            ? "certificate \(files.certificate) has expired, and others refuse it"
-            : "certificate \(files.certificate) expires in \(left / 86_400) days and \(left / 3600 % 24) hours"
-        tracer.warning(.certificateExpiring, "\(problem): replace it", fields: [.reason(problem)])
+        if loaded.expiries.allSatisfy({ now <= $0.time }), let notYetValid = loaded.invalidity(at: now) {
+            warn(notYetValid, of: Expiry(time: 0, authority: nil), days: 0)
+        }
+        for expiry in expiries {
+            let left = expiry.time - now
+            guard let days = ([0, 1, 7, 30] as [Int64]).first(where: { left <= $0 * 86_400 }) else { continue }
+            let name = expiry.authority ?? "certificate \(files.certificate)"
+            let problem =
+                left <= 0
+                ? "\(name) has expired, and connections that need it are refused"
+                : "\(name) expires in \(left / 86_400) days and \(left / 3600 % 24) hours"
+            warn(problem, advice: ": replace it", of: expiry, days: days)
+        }
+    }
+
+    /// Includes trusted authorities in the warnings and in ``timeToExpiry``, because another process needs them.
+    /// - Parameter replacements: The number of replacements before its connection.
+    func watch(_ expiries: [Expiry], after replacements: Int) {
+        state.withLock { if $0.replacements == replacements { $0.watched.formUnion(expiries) } }
+    }
+
+    // MARK: Revoked keys
+
+    var revoked: Set<KeyFingerprint> { state.withLock { $0.revoked } }
+
+    /// Replaces the list of revoked keys, and ends the open connections that use one. Do not call it on an event loop.
+    package func revoke(_ keys: Set<KeyFingerprint>) {
+        guard keys != revoked else { return }
+        loading.withLock { _ in
+            let channels = state.withLock { state in
+                state.revoked = keys
+                return Array(state.channels.values)
+            }
+            // A resumed connection does not show the intermediate authorities of the other end.
+            renewContexts()
+            for channel in channels { channel.pipeline.fireUserInboundEventTriggered(KeysRevoked()) }
+        }
+    }
+
+    /// Sends ``KeysRevoked`` to a channel from now on.
+    func add(_ channel: any Channel, of gate: AnyObject) {
+        let id = ObjectIdentifier(gate)
+        state.withLock { $0.channels[id] = channel }
+    }
+
+    func removeChannel(of gate: AnyObject) {
+        let id = ObjectIdentifier(gate)
+        state.withLock { $0.channels[id] = nil }
     }
 
     // MARK: Connections
@@ -178,6 +272,9 @@ package final class Certificates: Sendable {
         }
     }
 }
+
+/// The user event that tells a gate of a new list of revoked keys.
+struct KeysRevoked: Sendable {}
 
 /// A user event of a channel with TLS.
 package enum CertificateEvent: Sendable {

@@ -4,15 +4,16 @@ import RaftCore
 /// The bytes of the files of a certificate.
 struct FileContents: Equatable, Sendable {
     let certificate: [UInt8]
-    let key: [UInt8]
+    /// Nil if the other files are checked without the key.
+    let key: [UInt8]?
     let authorities: [UInt8]
 
     /// The greatest size of a file in bytes. A larger one does not have certificates.
     private static let largest = 1 << 20
 
-    init(_ files: TLSFiles) throws(TransportError) {
+    init(_ files: TLSFiles, withKey: Bool = true) throws(TransportError) {
         certificate = try Self.read(files.certificate, "certificate")
-        key = try Self.read(files.key, "private key")
+        key = withKey ? try Self.read(files.key, "private key") : nil
         authorities = try Self.read(files.authorities, "file of authorities")
     }
 

@@ -6,7 +6,7 @@
     import RaftThreads
 
     /// The handler behind that of swift-nio-ssl. Checks who the other end is, says in one line why TLS fails, and ends
-    /// connections whose certificates have expired or were replaced.
+    /// connections whose certificates have expired, or were revoked or replaced.
     final class TLSGate: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
 
@@ -14,16 +14,17 @@
 
         private let tls: NIOSSLHandler
         private let certificates: Certificates
-        /// When this process's certificate of this connection expires, in seconds since 1970.
-        private let expiry: Int64
+        private let verification: Verification
+        /// When this process's certificate of this connection expires, or an authority above it.
+        private let expiry: Expiry
         /// The number of replacements before this connection.
         private let replacements: Int
         /// Nil if this process has made the connection.
         private let listener: TLSListener?
         private var phase = Phase.handshake
         private var hasRead = false
-        /// The certificate of the other end, after the handshake.
-        private var certificate: PeerCertificate?
+        /// The certificates of the other end, after the handshake.
+        private var path: CertificatePath?
         /// When the connection ends because this process's certificates were replaced, in `MonotonicClock` nanoseconds.
         /// Nil before they were.
         private var end: UInt64?
@@ -35,11 +36,12 @@
         private var timer: Scheduled<Void>?
 
         init(
-            _ tls: NIOSSLHandler, _ certificates: Certificates, expiry: Int64, replacements: Int,
-            listener: TLSListener?
+            _ tls: NIOSSLHandler, _ certificates: Certificates, verification: Verification, expiry: Expiry,
+            replacements: Int, listener: TLSListener?
         ) {
             self.tls = tls
             self.certificates = certificates
+            self.verification = verification
             self.expiry = expiry
             self.replacements = replacements
             self.listener = listener
@@ -59,14 +61,24 @@
         }
 
         func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+            if event is KeysRevoked {
+                if let objection = path?.revocation(by: certificates.revoked) { fail(context, objection) }
+                return
+            }
             guard phase == .handshake, case .handshakeCompleted? = event as? TLSUserEvent else {
                 return context.fireUserInboundEventTriggered(event)
             }
-            guard let certificate = tls.peerCertificate.map({ PeerCertificate($0) }) else {
+            guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
                 return fail(context, "has no certificate")
             }
-            // A resumed connection is not verified again.
-            if let objection = certificate.objection(at: certificates.secondsSince1970) {
+            // Before the list is read, so that no change of it is missed.
+            certificates.add(context.channel, of: self)
+            // BoringSSL checks no validity period in a resumed connection, nor that of a trusted intermediate.
+            let path = verification.path(of: certificate)
+            if verification.hasVerified, let gap = path.gap { return fail(context, gap) }
+            if let objection = path.invalidity(at: certificates.secondsSince1970)
+                ?? path.revocation(by: certificates.revoked)
+            {
                 return fail(context, objection)
             }
             guard let identity = certificate.identity else {
@@ -78,7 +90,8 @@
                 return fail(context, "has the certificate of \(identity): \(objection)")
             }
             phase = .open
-            self.certificate = certificate
+            self.path = path
+            certificates.watch(path.expiriesInFile, after: replacements)
             listener?.handshakes.remove(self)
             // At another moment for each connection, as all could have been made at once.
             schedule(context, in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
@@ -108,8 +121,11 @@
                 // Programs that only look whether a port is open cause this too.
                 if listener != nil, cause == .sslError([.eofDuringHandshake]) { return }
             }
-            let certificate = tls.peerCertificate.map { PeerCertificate($0) }
-            fail(context, certificates.reason(error, certificate, isServer: listener == nil))
+            let failure = TLSFailure(error)
+            guard failure.isRefusal, let certificate = tls.peerCertificate else {
+                return fail(context, failure.reason(at: certificates))
+            }
+            fail(context, verification.objection(to: CertificateFields(certificate), at: certificates.secondsSince1970))
         }
 
         func channelInactive(context: ChannelHandlerContext) {
@@ -134,18 +150,19 @@
 
         private func check(_ context: ChannelHandlerContext) {
             let now = certificates.secondsSince1970
-            if let objection = certificate?.objection(at: now) { return fail(context, objection) }
+            if let objection = path?.invalidity(at: now) { return fail(context, objection) }
             end = end ?? certificates.end(ofConnectionsAfter: replacements)
             guard let end else {
-                guard now > expiry else { return schedule(context, in: pause) { [self] in check(context) } }
+                guard now > expiry.time else { return schedule(context, in: pause) { [self] in check(context) } }
                 return fail(
                     context,
                     "must not trust the certificate of \(certificates.identity), \(certificates.files.certificate), "
-                        + "any more: it expired on \(PeerCertificate.date(expiry)), so replace it")
+                        + "any more: \(expiry.authority ?? "it") expired on \(CertificateFields.date(expiry.time)), so "
+                        + "replace it")
             }
             let untilEnd = Int64(clamping: end) - Int64(clamping: MonotonicClock.nanoseconds())
             // The old certificate may expire earlier.
-            let left: Duration = min(.nanoseconds(untilEnd), .seconds(expiry - now))
+            let left: Duration = min(.nanoseconds(untilEnd), .seconds(expiry.time - now))
             guard left > .zero else { return context.close(promise: nil) }
             let isDue = left <= notice
             schedule(context, in: min(pause, TimeAmount(isDue ? left : left - notice))) { [self] in check(context) }
@@ -179,6 +196,7 @@
             phase = .ended
             timer?.cancel()
             timer = nil
+            certificates.removeChannel(of: self)
             listener?.handshakes.remove(self)
         }
     }

@@ -63,7 +63,7 @@ import Testing
             try certificates.issue("member-1", uri: "raft://demo/members/1")
             #expect(try loaded.reload())
             #expect(try !loaded.reload())
-            #expect(loaded.timeToExpiry > .seconds(20 * 365 * 86_400))
+            #expect(loaded.timeToExpiry > .seconds(19 * 365 * 86_400))
             #expect(sink.events(of: .certificatesReplaced).count == 1)
         }
 
@@ -77,13 +77,13 @@ import Testing
             }
             let uri = "raft://demo/members/1"
             try certificates.issue("member-1", uri: uri, usage: "serverAuth")
-            #expect(refusal().contains("member-1.pem is not issued for servers and clients"))
+            #expect(refusal().contains("which lacks the extended key usage clientAuth"))
             try certificates.issue("member-1", uri: uri, until: "20210101")
-            #expect(refusal().contains("member-1.pem expired on 2021-01-01"))
+            #expect(refusal().contains("members/1, which expired on 2021-01-01"))
             try certificates.issue("member-1", uri: uri, from: "20980101")
-            #expect(refusal().contains("member-1.pem is not valid before 2098-01-01"))
+            #expect(refusal().contains("members/1, which is not valid before 2098-01-01"))
             try certificates.issue("member-1", uri: uri, signer: "member-2")
-            #expect(refusal().contains("by a trusted authority"))
+            #expect(refusal().contains("which no authority in"))
             #expect(sink.events(of: .certificatesRefused).count == 4 && sink.events(of: .certificatesReplaced).isEmpty)
             try certificates.issue("member-1", uri: uri)
             loaded.look()

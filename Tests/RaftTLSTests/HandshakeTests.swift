@@ -1,4 +1,5 @@
 #if TLS
+    import Glibc
     import NIOCore
     import NIOPosix
     import NIOSSL
@@ -131,13 +132,13 @@
                 make: {
                     try $0.issue("member-2", uri: "raft://demo/members/2", from: "20980101")
                     return "member-2"
-                }, atServer: "which is not valid before 2098-01-01T00:00:00Z: check the clocks"),
+                }, atServer: "which is not valid before 2098-01-01T00:00:00Z: wait, or check the clocks"),
             Wrong(
                 testDescription: "for servers only",
                 make: {
                     try $0.issue("member-2", uri: "raft://demo/members/2", usage: "serverAuth")
                     return "member-2"
-                }, atServer: "authorities.pem has issued for clients"),
+                }, atServer: "which lacks the extended key usage clientAuth"),
             Wrong(
                 testDescription: "without the role", make: { _ in "client-read" },
                 atServer: "has the certificate of raft://demo/clients/read: it needs the role write"),
@@ -394,18 +395,21 @@
 
         /// A clock that a test can set.
         final class Clock: Sendable {
-            private let seconds = Mutex<UInt64>(1_800_000_000)
-            var nanoseconds: UInt64 { seconds.withLock { $0 * 1_000_000_000 } }
+            /// Nil while it shows the system's time, which BoringSSL uses.
+            private let seconds = Mutex<UInt64?>(nil)
+            var nanoseconds: UInt64 { (seconds.withLock { $0 } ?? UInt64(time(nil) + 1)) * 1_000_000_000 }
             func set(_ time: UInt64) { seconds.withLock { $0 = time } }
         }
 
         @Test("An open connection ends when a certificate expires, and one line names that certificate (N3)")
         func expires() async throws {
+            try test.issueAuthority("root")
+            try test.run("cp root.pem authorities.pem")
             for expired in 1...2 {
                 for id in 1...2 {
                     try test.issue(
-                        "member-\(id)", uri: "raft://demo/members/\(id)", until: id == expired ? "20980101" : "20990101"
-                    )
+                        "member-\(id)", uri: "raft://demo/members/\(id)",
+                        until: id == expired ? "20980101" : "20990101", signer: "root")
                 }
                 let clock = Clock()
                 let files = Self.files(test, "member-1")

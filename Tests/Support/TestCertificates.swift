@@ -20,6 +20,9 @@ public struct TestCertificates: Sendable {
         guard system(command) == 0 else { throw Failure(description: "this command failed: \(command)") }
     }
 
+    /// Makes no certificates. That is quicker for a test that issues its own.
+    public init(emptyIn directory: String) { self.directory = directory }
+
     /// Returns the path of a file, such as `member-1.pem`, `client-write.key` or `authorities.pem`.
     public func path(_ name: String) -> String { "\(directory)/\(name)" }
 }

@@ -229,6 +229,14 @@ stop_load
 check "no call failed" no_call_failed
 check "each call was applied once" test "$(ctl get counter)" = "$(counted)"
 
+say "revoking the key of a client"
+writer=(--certificate certificates/client-write.pem --key certificates/client-write.key)
+is_shut_out() { ! patience=2s ask "$1" status "${writer[@]}" >/dev/null 2>&1; }
+check "the client is served before" quietly ctl get greeting "${writer[@]}"
+follow "Revoke a stolen key" "$(commands "Revoke a stolen key")"
+for id in 1 2 3; do check "node $id refuses the revoked key" eventually is_shut_out $id; done
+check "other clients are served" test "$(ctl get greeting)" = hello
+
 say "replacing the authority and all keys under load"
 # The section has three blocks: for the new authority, for one node, and against the old authority.
 replace=$(commands "Replace the authority and all keys")

@@ -15,12 +15,19 @@ public struct TLSFiles: Hashable, Sendable {
     public var certificate: String
     /// The path of the certificate's private key, without a password.
     public var key: String
-    /// The path of the certificates of all authorities that this process trusts. It trusts no others.
+    /// The path of the certificates of all authorities that this process trusts. It trusts no others. An
+    /// intermediate authority may be there without its issuer.
     public var authorities: String
+    /// The fingerprints of stolen keys. Certificates with such a key, or from an authority with it, are refused.
+    ///
+    /// A fingerprint is the SHA-256 hash of the public key, as 64 hexadecimal digits:
+    /// `openssl x509 -in FILE -noout -pubkey | openssl pkey -pubin -outform DER | sha256sum`.
+    public var revokedKeys: [String]
 
-    public init(certificate: String, key: String, authorities: String) {
+    public init(certificate: String, key: String, authorities: String, revokedKeys: [String] = []) {
         self.certificate = certificate
         self.key = key
         self.authorities = authorities
+        self.revokedKeys = revokedKeys
     }
 }

@@ -12,15 +12,14 @@ struct CheckCommand: DaemonCommand {
 
     func run(in registry: ModuleRegistry) throws {
         var configuration = try options.file.load(registry)
-        if let key = configuration.tls?.key, key.hasPrefix("/run/credentials/"), access(key, F_OK) != 0 {
+        let key = configuration.tls?.key ?? ""
+        let isKeyAbsent = key.hasPrefix("/run/credentials/") && access(key, F_OK) != 0
+        try configuration.checkCertificates(withKey: !isKeyAbsent)
+        if isKeyAbsent {
             configuration.hints.append(
                 ConfigurationHint(
                     key: "tls.key", isIgnored: false,
-                    message:
-                        "the certificate was not checked, because systemd provides its key only while the service runs"
-                ))
-        } else {
-            _ = try configuration.loadCertificates()
+                    message: "the key was not checked, because systemd provides it only while the service runs"))
         }
         printText(configuration.report)
     }

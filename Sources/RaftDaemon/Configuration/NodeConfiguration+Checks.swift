@@ -151,6 +151,8 @@ extension NodeConfiguration {
             where settings.value(key) == .boolean(true) {
                 add(key, "is true: these connections are in clear text over TCP, although the node has certificates")
             }
+        } else if settings.isSet("tls.revokedKeys") {
+            add("tls.revokedKeys", isIgnored: true, "has no effect: the node has no certificates")
         }
         if storageModule == "memory" {
             add("storage.module", "memory: this node loses its data when it stops")

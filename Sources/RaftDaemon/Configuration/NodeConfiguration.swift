@@ -186,6 +186,17 @@ extension NodeConfiguration {
         }
     }
 
+    /// Checks that this node could connect with its certificates now, if the settings have any.
+    /// - Parameter withKey: Whether to read the private key.
+    func checkCertificates(withKey: Bool = true) throws(ConfigurationError) {
+        guard let tls else { return }
+        do throws(TransportError) {
+            try Certificates.check(tls, of: .member(id, cluster: cluster), withKey: withKey)
+        } catch {
+            throw settings.error(ConfigurationProblem("tls.certificate", error.message))
+        }
+    }
+
     private static func tls(_ settings: ConfigurationSettings) throws(ConfigurationError) -> TLSFiles? {
         let keys = ["tls.certificate", "tls.key", "tls.authorities"]
         guard let given = keys.first(where: { settings.isSet($0) }) else { return nil }
@@ -198,7 +209,7 @@ extension NodeConfiguration {
         #if TLS
             return TLSFiles(
                 certificate: try settings.text(keys[0]), key: try settings.text(keys[1]),
-                authorities: try settings.text(keys[2]))
+                authorities: try settings.text(keys[2]), revokedKeys: try settings.list("tls.revokedKeys"))
         #else
             throw complain(
                 "cannot be used, as this program was built without TLS: build it with --traits default,TLS, or install "

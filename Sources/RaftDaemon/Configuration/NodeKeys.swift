@@ -1,5 +1,6 @@
 import RaftClient
 import RaftCore
+import RaftTLS
 import RaftTracing
 
 extension ConfigurationTable {
@@ -62,6 +63,14 @@ extension ConfigurationTable {
             ConfigurationKey(
                 "tls.authorities", .path,
                 summary: "The certificates of the authorities that sign those of nodes and clients, as a PEM file"),
+            ConfigurationKey(
+                "tls.revokedKeys",
+                .list("a list of SHA-256 fingerprints of public keys, each of 64 hexadecimal digits") {
+                    KeyFingerprint($0) == nil ? KeyFingerprint.complaint : nil
+                },
+                default: [],
+                summary: "Stolen keys of members, clients or authorities; their certificates are refused, and a reload "
+                    + "ends their connections"),
             ConfigurationKey(
                 "tls.maximumAge", .duration(in: .seconds(1)...hour * 24), default: "1h",
                 summary: "How long a connection may go on after its certificates were replaced"),

@@ -27,6 +27,7 @@ extension DaemonNode {
     /// stores them itself: `raftctl member address` changes them.
     static let changeable = [
         "node.handover", "clients.maximumConnections", "clients.drain", "tracing.level", "tracing.modules",
+        "tls.revokedKeys",
     ]
 
     /// Reads the configuration again, and applies the settings that can change while the node runs. If there is a
@@ -73,6 +74,7 @@ extension DaemonNode {
             for each in new.traceModules { tracer.setLevel(each.level, of: each.module) }
             clients?.keepTraceLevels()
         }
+        if let tls = new.tls { certificates?.revoke(Set(tls.revokedKeys.compactMap { KeyFingerprint($0) })) }
         clients?.change(
             maximumConnections: Self.maximumClients(new, tracer: tracer),
             drainTimeout: .nanoseconds(Int64(new.clientsDrain)))

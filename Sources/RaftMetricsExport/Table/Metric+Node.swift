@@ -19,5 +19,6 @@ extension Metric {
         meaning: "Trace records that the sink has dropped, if it counts them")
     package static let certificateExpiry = Metric(
         "raft_certificate_expiry_days", .gauge, in: "days", from: .node,
-        meaning: "Days until the first of the node's certificates expires, negative afterwards; missing without TLS")
+        meaning: "Days until the node's certificate or an authority in use expires, negative afterwards; missing "
+            + "without TLS")
 }

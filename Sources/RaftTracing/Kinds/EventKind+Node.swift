@@ -64,7 +64,7 @@ extension EventKind {
     @inlinable public static var certificateExpiring: EventKind {
         EventKind(
             "raft.certificate.expiring", id: "0e8ec24aef7f49ce8bfa11e00b98cfbe", level: .warning, fields: "reason",
-            "This node's certificate expires soon or has expired. Replace its file; the node loads it by itself.")
+            "A certificate or an authority in use expires soon or is not valid. Replace it; the node loads it.")
     }
 
     @inlinable public static var watchdogWithheld: EventKind {

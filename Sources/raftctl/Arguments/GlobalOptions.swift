@@ -39,6 +39,13 @@ struct GlobalOptions: ParsableArguments {
     var authorities: String?
 
     @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "The fingerprints of stolen keys of nodes, separated by commas. (default: RAFTCTL_REVOKED_KEYS)",
+            valueName: "list"))
+    var revokedKeys: String?
+
+    @Option(
         name: .customLong("timeout"),
         help: ArgumentHelp(
             "How long to try, such as 500ms, 5s or 1m. (default: 5s; 60s for snapshots, backups and membership "
@@ -100,7 +107,8 @@ struct GlobalOptions: ParsableArguments {
         ) {
         case (nil, nil, nil): return nil
         case (let certificate?, let key?, let authorities?):
-            return TLSFiles(certificate: certificate, key: key, authorities: authorities)
+            let revoked = file(revokedKeys, "RAFTCTL_REVOKED_KEYS")?.split(separator: ",").map { String($0) } ?? []
+            return TLSFiles(certificate: certificate, key: key, authorities: authorities, revokedKeys: revoked)
         default:
             throw Failure(
                 .usage,

@@ -24,6 +24,14 @@ struct CertificateSettingTests {
         #expect(line.contains("give the node certificates with tls.certificate"), "\(line)")
     }
 
+    @Test(
+        "A serial number or the fingerprint of a certificate is not taken for a revoked key",
+        arguments: ["5F3A9C", [String](repeating: "AB", count: 32).joined(separator: ":")])
+    func revokedKeys(text: String) throws {
+        let line = try complaint(Self.base + "tls: { revokedKeys: ['\(text)'] }")
+        #expect(line.contains("is not the fingerprint of a key") && line.contains("-pubkey"), "\(line)")
+    }
+
     #if !TLS
         @Test("A program without TLS refuses certificates, and says which one has TLS")
         func withoutTLS() throws {
