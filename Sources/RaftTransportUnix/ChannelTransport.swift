@@ -63,7 +63,6 @@ package final class ChannelTransport: Transport {
     package var statistics: TransportStatistics { counters.statistics }
 
     package var counts: TransportStatistics? { statistics }
-    package var usesCertificates: Bool { (provider as? SocketChannels)?.certificates != nil }
 
     package func start(identity: NodeIdentity, receiver: any TransportReceiver) async throws {
         guard !addresses.isEmpty else {

@@ -4,7 +4,9 @@
     import RaftCore
     import RaftKeyValue
     import RaftMembership
+    import RaftTLS
     import RaftTracing
+    import RaftTransportUnix
     import TestHelpers
     import Testing
 
@@ -65,6 +67,12 @@
                     "printf 'GET /metrics HTTP/1.1\\r\\n\\r\\n' | openssl s_client -quiet -connect "
                     + "127.0.0.1:\(metrics) \(options ?? "") 2>/dev/null | grep -q '^raft_term '"
                 return system(command) == 0
+            }
+
+            func tls(_ owner: String) -> TLSFiles {
+                TLSFiles(
+                    certificate: certificates.path(owner + ".pem"), key: certificates.path(owner + ".key"),
+                    authorities: certificates.path("authorities.pem"))
             }
 
             /// Returns a client with a certificate such as `client-read`, or without one.
@@ -206,6 +214,77 @@
             #expect(!files.canReadMetrics("member-2"))
             await client.close()
             for node in [one, two] { await node.shutdown() }
+        }
+
+        @Test("A node follows a leader whose id it knows only as removed (V12, N3)")
+        func addedAgain() async throws {
+            let files = try await Files()
+            let address = "tcp:127.0.0.1:\(try await freePort())"
+            let one = try await files.startNode(["transport.listen=unix:member.sock,\(address)"])
+            let socket = "unix:\(files.directory.path)/second.sock"
+            let two = try await files.start(
+                try NodeConfiguration(
+                    yaml: """
+                        cluster: test
+                        node: { id: 2 }
+                        storage: { module: memory }
+                        transport: { listen: ["\(socket)"] }
+                        members: []
+                        """, path: files.directory.path + "/second.yaml",
+                    registry: try ModuleRegistry(modules: [.keyValue])))
+            try await one.raft.change([.add(2, addresses: [socket], as: .learner)])
+            try await one.raft.change([.remove(2)])
+            let (status, removed) = (await one.raft.status(), await two.raft.status().member)
+            await two.shutdown()
+
+            // Node 1 has missed that node 2 was added again and elected in term 3.
+            var options = UnixTransportOptions()
+            options.certificates = try Certificates(files.tls("member-2"))
+            let leader = MemberTests.Node(2, options, incarnation: removed.incarnation)
+            try await leader.start(cluster: "test", id: try #require(status.cluster))
+            leader.meet(1, at: address)
+            #expect(status.term < 3)
+            let follows = try await eventually {
+                try await leader.send(round: 1, to: status.member)
+                return await one.raft.status().term >= 3
+            }
+            #expect(follows)
+            await leader.stop()
+            await one.shutdown()
+        }
+
+        @Test("A reload with a revoked key shuts out a client that is connected, until the key leaves the list (N3)")
+        func revoked() async throws {
+            let files = try await Files()
+            let node = try await files.startNode()
+            let (thief, reader) = (try files.client("client-write", retries: false), try files.client("client-read"))
+            _ = try await thief.propose(Self.command)
+            #expect(files.canReadMetrics("client-write"))
+            let setting = "tls.revokedKeys=\(try files.certificates.fingerprint("client-write"))"
+            #expect(node.reload { try files.configuration([setting]) }.adopted == ["tls.revokedKeys"])
+            // The first call may use the old connection.
+            for _ in 1...2 { await #expect(throws: RaftError.self) { try await thief.status() } }
+            #expect(!files.canReadMetrics("client-write"))
+            #expect(try await reader.status().clusterName == "test")
+            node.reload { try files.configuration() }
+            #expect(files.canReadMetrics("client-write"))
+            for client in [thief, reader] { await client.close() }
+            await node.shutdown()
+
+            let restarted = try await files.startNode([setting])
+            #expect(!files.canReadMetrics("client-write") && files.canReadMetrics("client-read"))
+            await restarted.shutdown()
+        }
+
+        @Test("With an expired authority, check fails, and a node starts, so that it can load the renewed one")
+        func expiredAuthority() async throws {
+            let files = try await Files()
+            try files.certificates.issueAuthority("root", until: "20210101")
+            try files.certificates.issue("member-1", uri: "raft://test/members/1", signer: "root")
+            let configuration = try files.configuration(["tls.authorities=tls/root.pem"])
+            let error = #expect(throws: ConfigurationError.self) { try configuration.checkCertificates() }
+            #expect(error?.description.contains("root.pem, which expired on 2021-01-01") == true, "\(error as Any)")
+            #expect(try configuration.loadCertificates() != nil)
         }
 
         @Test(

@@ -28,8 +28,8 @@
             private let sink = MemorySink(capacity: 4096)
             private let state = Mutex(State())
 
-            init(_ id: NodeID, _ options: UnixTransportOptions) {
-                member = Member(id: id, incarnation: 1)
+            init(_ id: NodeID, _ options: UnixTransportOptions, incarnation: Incarnation = 1) {
+                member = Member(id: id, incarnation: incarnation)
                 transport = ChannelTransport(
                     context: TransportContext(
                         node: id, tracer: RaftTracer(sink: sink, level: .debug), maximumMessageBytes: 1 << 20),
@@ -43,8 +43,7 @@
             var isDisconnected: Bool { state.withLock { $0.isDisconnected } }
             var address: String { transport.listeningAddresses.first.map { "\($0)" } ?? "" }
 
-            func start(cluster name: String = "demo") async throws {
-                let cluster = ClusterID(high: 1, low: 2)
+            func start(cluster name: String = "demo", id cluster: ClusterID = ClusterID(high: 1, low: 2)) async throws {
                 do {
                     try await transport.start(
                         identity: NodeIdentity(clusterName: name, cluster: cluster, member: member), receiver: self)
@@ -65,9 +64,11 @@
 
             func messages(of kind: EventKind) -> [String] { sink.events(of: kind).map(\.message) }
 
-            func send(round: UInt64, to other: Node) async throws {
+            func send(round: UInt64, to other: Node) async throws { try await send(round: round, to: other.member) }
+
+            func send(round: UInt64, to other: Member) async throws {
                 let heartbeat = Heartbeat(term: 3, stream: 1, previous: .zero, leaderCommit: .zero, round: round)
-                let envelope = Envelope(group: .first, from: member, to: other.member, message: .heartbeat(heartbeat))
+                let envelope = Envelope(group: .first, from: member, to: other, message: .heartbeat(heartbeat))
                 try await environment.eventLoop.submit { [transport] in
                     transport.send(envelope)
                     transport.flush()
@@ -235,7 +236,6 @@
             let (one, two) = (try await start(1, certificates), try await start(2))
             one.meet(2, at: two.address)
             two.meet(1, at: one.address)
-            #expect(one.transport.usesCertificates)
             // Each makes a connection.
             for node in [one, two] { #expect(await eventually { node.messages(of: .peerConnected).count == 2 }) }
             try test.issue("member-1", uri: "raft://demo/members/1")

@@ -68,7 +68,6 @@ package final class Driver: @unchecked Sendable {
         onFailure: @escaping @Sendable (RaftError) -> Void
     ) {
         self.engine = engine
-        self.engine.refusesRemoved = transport.usesCertificates
         self.environment = environment
         self.transport = transport
         self.clusterName = clusterName

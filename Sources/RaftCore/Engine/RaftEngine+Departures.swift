@@ -100,27 +100,6 @@ extension RaftEngine {
         leadership?.transfers.removeAll { !known.contains($0.member) }
     }
 
-    /// Refuses a message if a committed configuration has removed the id of its sender (rule N3). The incarnation does
-    /// not matter, because a certificate proves only the id.
-    /// - Returns: Whether the message was refused.
-    @inline(never)
-    mutating func refuseIfRevoked(_ envelope: Envelope) -> Bool {
-        let id = envelope.from.id
-        // A leader commits its own removal. And a node that catches up may pass an earlier removal of its leader.
-        guard id != leader?.id, !configurations.contains(where: { $0.membership.slot(of: id) != nil }),
-            committed.membership.highestIncarnations.contains(where: { $0.id == id })
-        else { return false }
-        switch envelope.message {
-        case .appendReply, .heartbeatReply, .installSnapshotReply, .formationAnswer:
-            // This leader tells the node of its removal, or adds it again.
-            return !nonMemberPeers.contains { $0.id == id }
-        case .voteRequest: tellIfRemoved(envelope.from)
-        default: break
-        }
-        ignore("the certificate of node \(id) does not count, because the node was removed: stop it, or add it again")
-        return true
-    }
-
     // MARK: The removed node
 
     /// Tells a node that it was removed, if a committed configuration leaves it out (rule M6). This happens when the

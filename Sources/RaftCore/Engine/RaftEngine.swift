@@ -78,8 +78,6 @@ package struct RaftEngine: Hashable, Sendable {
     var peerVersions: [NodeID: Versions] = [:]
     /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
     package internal(set) var isDoubted = false
-    /// Whether the removal of a member revokes its certificate (rule N3).
-    var refusesRemoved = false
     /// The last report about an ignored message, so that it is not repeated (rule N6).
     var lastIgnored = ""
 
@@ -278,7 +276,6 @@ package struct RaftEngine: Hashable, Sendable {
         // Every node gets an answer to this query: the sender may have lost even its incarnation, and must not form a
         // second cluster.
         if case .formationQuery = envelope.message { return true }
-        if refusesRemoved, refuseIfRevoked(envelope) { return false }
         // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
         guard !isSuperseded(envelope.from), !leaps(envelope.message, from: envelope.from) else { return false }
         // A node without a cluster cannot vote or append entries (rule M9).

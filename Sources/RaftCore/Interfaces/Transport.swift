@@ -89,14 +89,10 @@ package protocol Transport: AnyObject, Sendable {
     /// The traffic since the transport was created; nil if the transport does not count it. May be read from any
     /// thread. Default: nil.
     var counts: TransportStatistics? { get }
-
-    /// Whether peers prove their ids with certificates. A removal then revokes a certificate (rule N3). Default: false.
-    var usesCertificates: Bool { get }
 }
 
 extension Transport {
     package var counts: TransportStatistics? { nil }
-    package var usesCertificates: Bool { false }
 
     package func identifyNode(
         at address: String, expecting id: NodeID,

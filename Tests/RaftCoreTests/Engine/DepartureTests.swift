@@ -96,42 +96,32 @@ struct DepartureTests {
         #expect(leader.engine.progress.count == 3)
     }
 
-    // MARK: Certificates
+    // MARK: An id that was added again
 
-    @Test("A removed node cannot use its certificate to lead or to get votes, and learns why (N3, M6)")
-    func revoked() throws {
+    @Test("A node that missed that a removed id was added again gives it its vote and takes its entries (V12, N3)")
+    func missedAddition() throws {
         var node = try TestEngine(2, TestEngine.three, Self.two, commit: 2)
-        node.engine.refusesRemoved = true
         node.pass(milliseconds: 1000)
-        let (term, last) = (node.engine.term, node.engine.log.last)
-        let request = node.append(5, after: last, [5])
-        let reason = "the certificate of node 3 does not count, because the node was removed: stop it, or add it again"
-        #expect(node.receive(request, from: 3).events.contains(.protocolViolation(reason)))
-        let later = Member(id: 3, incarnation: Incarnation(200))
-        node.step(.received(Envelope(group: .first, from: later, to: node.engine.member, message: request)))
-        let answers = node.receive(node.voteRequest(5), from: 3).messages.map(\.message)
-        #expect(answers == [.removed(Removed(configuration: last))])
-        #expect(node.engine.term == term && node.engine.log.last == last)
-        // This node may have missed that node 4 was added.
-        node.receive(request, from: 4)
-        #expect(node.engine.leader?.id == 4)
+        let last = node.engine.log.last
+        node.receive(node.voteRequest(5), from: 3)
+        #expect(node.engine.hard.votedFor == TestEngine.member(3))
+        node.receive(node.append(5, after: last, [5]), from: 3)
+        #expect(node.engine.leader?.id == 3 && node.engine.log.last.index == last.index.next)
     }
 
-    @Test("With certificates, a leader still tells a node of its removal, and can add it again (N3, M6)")
-    func revokedAndAdded() throws {
+    @Test("A leader appends no command that a removed node forwards (N3, W6)")
+    func forwardsNothing() throws {
         var leader = try Self.removing()
-        leader.engine.refusesRemoved = true
-        leader.acknowledge(3)
-        leader.beat([2, 3], times: 3)
-        #expect(leader.peer(3) == nil)
-        leader.change(TestEngine.added(3), call: 2)
-        #expect(leader.settle([2, 3]).changes.first?.membership?.voters == [1, 2, 3])
+        let last = leader.engine.log.last
+        let run = MemberRun(member: TestEngine.member(3), start: 1)
+        leader.receive(
+            .forwardedCommands(ForwardedCommands([[UInt8]](repeating: [7], count: 1), from: run, serial: 1)), from: 3)
+        #expect(leader.engine.log.last == last)
     }
 
-    @Test("With certificates, a node catches up through an earlier removal of its leader (N3)")
+    @Test("A node catches up through an earlier removal of its leader (V12)")
     func leaderWasRemoved() throws {
         var node = try TestEngine(2, TestEngine.three, commit: 1)
-        node.engine.refusesRemoved = true
         node.receive(node.append(2, after: TestEngine.id(1, 1), configurations: [Self.two], commit: 2), from: 3)
         node.receive(node.append(2, after: TestEngine.id(2, 2), configurations: [TestEngine.three]), from: 3)
         #expect(node.engine.membership == TestEngine.three)
