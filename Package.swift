@@ -345,7 +345,7 @@ let package = Package(
                 "TestHelpers",
                 "RaftDaemon", "RaftCore", "RaftMembership", "RaftTracing", "RaftKeyValue", "RaftStorageLMDB",
                 "RaftThreads", "RaftSockets", "RaftTLS", "RaftClient", "RaftTransportUnix", "RaftMemory",
-                "RaftMetricsExport",
+                "RaftMetricsExport", "RaftFiles",
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "MetricsTestKit", package: "swift-metrics"),

@@ -13,6 +13,7 @@ final class DirectoryStorage: CompleteStorage {
     /// The lock on the directory, or nil once closed.
     private let lock: Mutex<DirectoryLock?>
     private let broken: MutationSwitch
+    private let isSalvaging: Bool
 
     /// - Throws: `StorageError` code `locked` or `foreign`, or the error that `open` throws.
     init(
@@ -21,11 +22,12 @@ final class DirectoryStorage: CompleteStorage {
     ) throws {
         self.directory = directory
         self.broken = broken
+        isSalvaging = context.isSalvaging
         try directory.create()
         let lock = broken.breaks(.openWithoutLock) ? nil : try DirectoryLock(directory: directory.path, for: .serve)
         owner = DirectoryOwner(node: context.node, clusterName: context.clusterName)
         try owner.claim(directory)
-        inner = try open(directory.path, context)
+        inner = try directory.advising(salvaging: context.isSalvaging) { try open(directory.path, context) }
         bodies = inner.snapshots == nil ? try SnapshotFiles(in: directory, broken: broken) : nil
         self.lock = Mutex(lock)
     }
@@ -48,9 +50,10 @@ final class DirectoryStorage: CompleteStorage {
     }
 
     func recover(_ group: GroupID) throws -> RecoveredGroup {
-        let recovered = try inner.recover(group)
+        let recovered = try directory.advising(salvaging: isSalvaging) { try inner.recover(group) }
         if let found = recovered.hardState?.member.id { try owner.checkData(of: found, in: directory) }
-        bodies?.settle(on: recovered.snapshot, of: group)
+        // A commit that is lost now may name another body, and the operator may still find that commit.
+        if !isSalvaging { bodies?.settle(on: recovered.snapshot, of: group) }
         return recovered
     }
 
@@ -81,5 +84,21 @@ final class DirectoryStorage: CompleteStorage {
         inner.close()
         // Released last, because another process may use the directory afterwards.
         lock.withLock { $0 = nil }
+    }
+}
+
+extension DataDirectory {
+    /// Runs `body`, which reads a storage. If it finds damage, adds to the error what the operator can do.
+    fileprivate func advising<Result>(salvaging: Bool, _ body: () throws -> Result) throws -> Result {
+        do {
+            return try body()
+        } catch let error as StorageError where error.code == .damaged {
+            guard salvaging else { throw StorageError(.damaged, "\(error); \(StorageError.adviceOnDamage)") }
+            let snapshot = (try? newestSnapshotFile()).map { " or the snapshot file \($0)" } ?? ""
+            throw StorageError(
+                .damaged,
+                "\(error); this directory cannot be recovered: recover another survivor, or give a backup\(snapshot) "
+                    + "to the command restore, with an empty data directory")
+        }
     }
 }

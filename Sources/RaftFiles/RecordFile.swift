@@ -170,12 +170,7 @@ public final class RecordFile: Sendable {
     }
 
     private static func damaged(_ path: String, _ why: String) -> StorageError {
-        StorageError(
-            .damaged,
-            """
-            \(path) is damaged: \(why); move the data directory away and start the node again: it gets its data \
-            from the cluster
-            """)
+        StorageError(.damaged, "\(path) is damaged: \(why)")
     }
 
     /// Returns the file's length after the last `append` that returned, or 0 if a crash cut off that header.

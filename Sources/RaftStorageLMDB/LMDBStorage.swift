@@ -49,6 +49,8 @@ final class LMDBStorage: CompleteStorage {
     let journalNote: JournalNote?
     /// Whether the environment is a verified copy, because a write to the former one had failed.
     let wasRepaired: Bool
+    /// Whether the data is opened to begin a new cluster, so that damage does not keep it from being read.
+    let isSalvaging: Bool
 
     /// Opens the environment in a locked directory, or creates it. Blocks while it reads every page in use.
     /// - Throws: `StorageError`: `damaged`, `tooNew`, `full` or `io`.
@@ -60,7 +62,8 @@ final class LMDBStorage: CompleteStorage {
         let opening = DirectoryOpening(
             directory: directory, options: options, tracer: tracer, progressed: context.progressed)
         wasRepaired = try directory.exists(directory.dirtyFlag)
-        let environment = try opening.open()
+        isSalvaging = context.isSalvaging
+        let environment = try opening.open(salvaging: context.isSalvaging)
         let groups = try directory.translating { try opening.groups(in: environment) }
         let size = try Descriptor(opening: directory.environment, O_RDONLY).size()
         reserve = min(

@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftMembership
 import RaftProof
+import RaftTracing
 import Synchronization
 import TestHelpers
 import Testing
@@ -225,5 +226,38 @@ struct JournalTests {
         let group = try #require(inspection.groups.first)
         #expect(inspection.isIntact && group.hardState == hardState(3))
         #expect(group.base.index == 2 && group.last == LogID(term: 3, index: 8) && group.entryCount == 6)
+    }
+
+    // MARK: Damage
+
+    /// Writes `image` to the data directory.
+    private func install(_ image: DirectoryImage) throws {
+        mkdir(place.path + "/node", 0o700)
+        try image.write(to: place.data)
+    }
+
+    @Test(
+        "A discarded last record gets a notice, whichever byte is wrong, also after the file was used again (D11)",
+        arguments: [5, 40], [nil, 0, 8, 17, 40] as [Int?])
+    func discarded(commits: Int, wrongByte: Int?) throws {
+        var image = try killed(afterCommits: commits)
+        let block = (commits - 1) % 15 + 1
+        if let wrongByte { image.files["raft.journal"]?[block * Journal.blockSize + wrongByte] ^= 0x28 }
+        try install(image)
+        let inspection = try LMDBInspection(directory: place.data)
+        let sink = MemorySink()
+        try place.open(Self.options(), tracer: RaftTracer(sink: sink, level: .notice)).close()
+        let expected = wrongByte == nil ? 0 : 1
+        #expect(sink.events(of: .recordDiscarded).count == expected)
+        #expect(inspection.isIntact && inspection.notices.count == expected)
+    }
+
+    @Test("An inspection names a gap, and shows the records before it (D11)")
+    func inspectedGap() throws {
+        var image = try killed(afterCommits: 5)
+        try spoil(&image, block: 3)
+        try install(image)
+        let inspection = try LMDBInspection(directory: place.data)
+        #expect(inspection.damage.count == 1 && inspection.groups.first?.last.index == 2)
     }
 }

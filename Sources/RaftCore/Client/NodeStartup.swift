@@ -41,18 +41,20 @@ package struct NodeStartup: Sendable {
     /// Checks that the recovered parts match. Each can be readable although something is missing (rule D3).
     private static func checkConsistency(_ recovered: RecoveredGroup) throws {
         let last = recovered.damage?.last ?? recovered.terms.last
+        func damaged(_ what: String) -> StorageError {
+            StorageError(.damaged, "\(what); \(StorageError.adviceOnDamage)")
+        }
         guard let hardState = recovered.hardState else {
             guard last == .zero, recovered.damage == nil else {
-                throw StorageError(.damaged, "the log ends at \(last), but there is no hard state")
+                throw damaged("the log ends at \(last), but there is no hard state")
             }
             return
         }
         guard hardState.term >= last.term else {
-            throw StorageError(.damaged, "the log ends at \(last), but the hard state is of term \(hardState.term)")
+            throw damaged("the log ends at \(last), but the hard state is of term \(hardState.term)")
         }
         guard hardState.commitHint <= max(last.index, recovered.damage?.lastIndex ?? .zero) else {
-            throw StorageError(
-                .damaged, "entries to \(hardState.commitHint) were committed, but the log ends at \(last)")
+            throw damaged("entries to \(hardState.commitHint) were committed, but the log ends at \(last)")
         }
     }
 
@@ -81,7 +83,7 @@ package struct NodeStartup: Sendable {
         throw StorageError(
             .damaged,
             "\(recovered.fault ?? "the log is damaged"), and this node is the only voter, so no other has the data: "
-                + "restore a backup"
+                + "the command recover shows what can be saved; or restore a backup"
         )
     }
 

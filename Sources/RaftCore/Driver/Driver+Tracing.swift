@@ -50,8 +50,8 @@ extension Driver {
             let what = tail.isReadable ? "may be of another history" : "cannot be read"
             let alone =
                 engine.membership.voters == [engine.member.id]
-                ? "; as far as can be read it votes alone, and if it does, no other node has them: restore a "
-                    + "backup" : ""
+                ? "; as far as can be read it votes alone, and if it does, no other node has them: stop it, and use "
+                    + "the command recover or restore a backup" : ""
             tracer.error(
                 .logDamaged,
                 "\(snapshot)\(tail) of the log \(what): node \(own) asks its leader for them and does not "

@@ -56,6 +56,8 @@ public struct RecoveredGroup: Hashable, Sendable {
     package var dropped: LogID?
     /// The position of a snapshot whose body is lost. The storage still has its record, and accepts no older snapshot.
     package var lostSnapshot = LogIndex.zero
+    /// The reason why the latest commits may be missing; nil if none is. Only with `StorageContext.isSalvaging`.
+    package var lostCommits: String?
     /// The reason why the data is less than the node once had; nil if nothing is missing.
     package var amnesia: Amnesia?
     /// Instructions for starting over as a new node; nil unless the node's mark belongs to an earlier incarnation. The
@@ -231,6 +233,11 @@ public struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         self.code = code
         self.message = message
     }
+
+    /// The advice for a node that does not start because its data is damaged. It may be the last node.
+    package static let adviceOnDamage =
+        "if the other voters still form a quorum, move the data directory away and start the node again; if not, keep "
+        + "the directory: the command recover shows what can be saved"
 }
 
 /// The node that opens a storage.
@@ -244,6 +251,9 @@ public struct StorageContext: Sendable {
     public var progressed: @Sendable () -> Void
     /// The node's tracer, for the events of the storage.
     public var tracer: RaftTracer
+    /// Whether the data is opened to begin a new cluster (rule Q1). A storage may then return less than it has
+    /// acknowledged, with `RecoveredGroup.lostCommits`. Without a commit, the next start must still find that damage.
+    package var isSalvaging = false
 
     public init(
         node: NodeID, clusterName: String, tracer: RaftTracer = .silent,

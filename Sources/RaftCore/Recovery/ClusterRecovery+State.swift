@@ -13,7 +13,10 @@ extension ClusterRecovery {
         let applier = MachineApplier(
             machine: machine, applied: .zero, serialQueue: NoQueue(), isInline: true, storage: storage, group: .first,
             isStored: false, report: { outcome.take($0) })
-        if let snapshot = found.snapshot { try restore(snapshot, through: applier, outcome) }
+        // A log that begins with its first entry needs no snapshot, which may be damaged.
+        if let snapshot = found.snapshot, found.terms.base != .zero {
+            try restore(snapshot, through: applier, outcome)
+        }
         applier.submit(.apply(through: found.terms.last.index, entries: [], waiters: WaiterQueue()))
         applier.run()
         try outcome.check()
@@ -25,15 +28,27 @@ extension ClusterRecovery {
         return state
     }
 
+    /// Opens and verifies the body of the node's snapshot, for a state that cannot be computed without it.
+    func body(of snapshot: Snapshot) throws -> any SnapshotReader {
+        do {
+            guard let reader = try storage.snapshots?.open(snapshot.id, of: .first) else { throw snapshot.damaged }
+            try snapshot.verify(reader)
+            return reader
+        } catch let error as StorageError {
+            throw StorageError(
+                error.code,
+                "\(error); the log begins after entry \(found.terms.base), so the state cannot be rebuilt: put the "
+                    + "snapshot file back, recover another survivor, or restore a backup")
+        }
+    }
+
     private func restore(_ snapshot: Snapshot, through applier: any Applier, _ outcome: Outcome) throws {
-        let reader = try storage.snapshots?.open(snapshot.id, of: .first)
         applier.submit(.restore(snapshot) { outcome.take($0) })
         applier.run()
         try outcome.check()
         // A durable machine already has this state, or a later one.
         guard let restoration = outcome.restoration else { return }
-        guard let reader else { throw snapshot.damaged }
-        try SnapshotBody.readState(snapshot, from: reader, isCancelled: { false }) {
+        try SnapshotBody.readState(snapshot, from: try body(of: snapshot), isCancelled: { false }) {
             try restoration.restore($0, from: $1)
         }
         applier.submit(.restored(restoration) { $0.release() })

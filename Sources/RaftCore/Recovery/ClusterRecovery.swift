@@ -41,7 +41,9 @@ package final class ClusterRecovery {
     package init(of provider: StorageProvider, node: NodeID, cluster name: String) throws {
         self.node = node
         mark = provider.mark
-        storage = try provider.open(StorageContext(node: node, clusterName: name))
+        var context = StorageContext(node: node, clusterName: name)
+        context.isSalvaging = true
+        storage = try provider.open(context)
         do {
             found = try storage.recover(.first)
             (amnesia, marked) = try Self.amnesia(found, of: node, mark, data: storage.place?.path)
@@ -76,8 +78,8 @@ package final class ClusterRecovery {
     /// may have been acknowledged.
     /// - Parameters:
     ///   - machine: The machine in its initial state. All entries are applied to it.
-    ///   - acceptingDamage: Whether to continue if entries are damaged. Only the entries before the first damaged one
-    ///     are then used.
+    ///   - acceptingDamage: Whether to continue if entries are damaged or commits are lost. Only the entries before
+    ///     the first such place are then used.
     /// - Returns: The first snapshot of the new cluster.
     /// - Throws: `StorageError`. Nothing was changed then, unless the message says so.
     @discardableResult
@@ -97,6 +99,7 @@ package final class ClusterRecovery {
         if let damage = found.damage, !acceptingDamage {
             throw StorageError(.damaged, found.fault ?? "entries from \(damage.firstIndex) on are damaged")
         }
+        if let reason = found.lostCommits, !acceptingDamage { throw StorageError(.damaged, reason) }
         // The new position is also after the damaged entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
         // possible one (rule V15).
@@ -124,7 +127,9 @@ package final class ClusterRecovery {
         _ backup: Snapshot, from body: any SnapshotReader, into machine: some StateMachine, as beginning: Beginning
     ) throws -> Snapshot {
         let hard = found.hardState
-        guard hard?.cluster == nil, found.terms.last == .zero, found.snapshot == nil, found.damage == nil else {
+        guard hard?.cluster == nil, found.terms.last == .zero, found.snapshot == nil, found.damage == nil,
+            found.lostCommits == nil
+        else {
             let cluster = hard?.cluster.map { " of cluster \($0)" } ?? ""
             throw StorageError(
                 .foreign, "node \(node) has data\(cluster): a backup is restored into an empty directory only")

@@ -36,7 +36,7 @@ struct RecoverCommand: DaemonCommand {
         name: .long,
         help: ArgumentHelp(
             "Continue although the data is not what the node last wrote (amnesia), another survivor has a newer log "
-                + "(older), or log entries are damaged (damage). May be repeated.", valueName: "risk"))
+                + "(older), or files are damaged or missing (damage). May be repeated.", valueName: "risk"))
     var accept: [RiskArgument] = []
 
     @Option(

@@ -16,7 +16,7 @@ struct RestoreCommand: DaemonCommand {
 
     @OptionGroup var options: ConfigurationOptions
 
-    @Argument(help: "The backup file, from raftctl backup.")
+    @Argument(help: "The backup file, from raftctl backup; or a file snapshot-… of a data directory that is lost.")
     var backup: String
 
     @Option(

@@ -13,11 +13,13 @@ extension InspectionReport {
                 Damage(group: group.group.rawValue, index: $0.index?.rawValue, reason: $0.reason)
             }
         }
-        return InspectionReport(
+        var report = InspectionReport(
             directory: directory, storage: "lmdb", formatVersion: inspection.formatVersion,
             clusterName: inspection.clusterName, node: inspection.node?.rawValue, isDirty: inspection.isDirty,
             fileBytes: inspection.fileBytes, usedBytes: inspection.usedBytes,
             groups: inspection.groups.map(Self.group), damage: damage)
+        report.notices = inspection.notices
+        return report
     }
 
     private static func group(_ group: LMDBGroupInspection) -> Group {

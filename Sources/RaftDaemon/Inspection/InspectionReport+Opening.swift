@@ -37,7 +37,7 @@ extension InspectionReport {
         if let tail = found.damage {
             last = LogID(term: max(last.term, tail.lastTerm ?? .zero), index: max(last.index, tail.lastIndex))
             damage.append(
-                Damage(group: number, index: tail.firstIndex.rawValue, reason: "a leader must send \(tail) again"))
+                Damage(group: number, index: tail.firstIndex.rawValue, reason: "\(tail) cannot be used"))
         }
         var isSnapshotIntact = false
         if let snapshot = found.snapshot {

@@ -9,6 +9,7 @@ extension InspectionReport {
         if let usedBytes, let fileBytes { lines.append(row("size", "\(usedBytes) bytes in use of \(fileBytes)")) }
         if isDirty { lines.append(row("dirty", "a write or a sync failed; the next start verifies a copy first")) }
         for group in groups { lines += Self.lines(group) }
+        lines += notices.map { row("notice", $0) }
         lines.append(row("verification", isIntact ? "every checksum matches" : "\(damage.count) damaged"))
         lines += damage.map { "  \(Self.place($0))\($0.reason)" }
         // A damaged directory can contain any text, including line breaks.
@@ -31,7 +32,8 @@ extension InspectionReport {
                 row("  committed", "at least through \(state.commitHint)"),
             ]
             if let proven = state.provenThrough {
-                lines.append(row("  proven", "through \(proven): a leader must send the later entries again"))
+                lines.append(
+                    row("  proven", "through \(proven): later entries count only after a leader has sent them again"))
             }
         } else {
             lines.append(row("  hard state", "none"))

@@ -139,6 +139,8 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
     package var groups: [Group]
     /// The damage that was found; empty if every checksum matches.
     package var damage: [Damage]
+    /// Findings that need not be damage, one line for each.
+    package var notices: [String] = []
 
     package init(
         directory: String, storage: String, formatVersion: UInt32? = nil, clusterName: String?, node: UInt64?,

@@ -53,14 +53,6 @@ package final class QuorumRecovery {
         if let address { try Self.check(address) }
         // This finds damage without changing anything.
         let inspection = try module.inspection(of: configuration)
-        // The log can be cut before its first damaged entry. Other data cannot be replaced.
-        if let damage = inspection.damage.first(where: { $0.index == nil }) {
-            throw StorageError(
-                .damaged,
-                "\(directory) is damaged and cannot be recovered: \(damage.reason); the command inspect shows all "
-                    + "damage"
-            )
-        }
         let context = ModuleContext(configuration: configuration)
         machine = try registry.machine(configuration.machineModule).make(context)
         addresses = address.map { [$0] } ?? []
@@ -70,11 +62,31 @@ package final class QuorumRecovery {
         do {
             report = try Self.report(
                 on: opened, in: directory, configuration: configuration, survivors: survivors, module: module)
-            report.damage = inspection.damage.first.map { "log entry \($0.index ?? 0): \($0.reason)" }
+            report.damage = Self.losses(inspection, opened.found)
         } catch {
             opened.close()
             throw error
         }
+    }
+
+    /// Returns the damage of a directory that could be opened, and what is lost with it.
+    private static func losses(_ inspection: InspectionReport, _ found: RecoveredGroup) -> [String] {
+        var lines: [String] = []
+        if let entry = inspection.damage.first(where: { $0.index != nil }) {
+            let loss = found.damage == nil ? "the snapshot covers it" : "all entries after \(found.terms.last) are lost"
+            lines.append("log entry \(entry.index ?? 0): \(entry.reason); \(loss)")
+        }
+        for damage in inspection.damage where damage.index == nil {
+            let isJournal = damage.reason == found.lostCommits
+            lines.append(damage.reason + (isJournal ? "; all writes after entry \(found.terms.last) are lost" : ""))
+        }
+        if inspection.groups.first?.snapshot?.isIntact == false {
+            lines.append(
+                found.terms.base == .zero
+                    ? "the snapshot is not needed, because the log has all entries"
+                    : "the state cannot be rebuilt without the snapshot, unless the state machine keeps it on disk")
+        }
+        return lines
     }
 
     package func close() { opened.close() }
@@ -112,11 +124,12 @@ package final class QuorumRecovery {
             throw DaemonError(
                 .usage, "nothing was changed: --confirm names \(cluster), but this is cluster \(report.cluster)")
         }
-        if let amnesia = opened.amnesia, !risks.contains(.amnesia) {
+        // Lost commits are enough to make the data older than the mark. The operator accepts that loss once.
+        if let amnesia = opened.amnesia, opened.found.lostCommits == nil, !risks.contains(.amnesia) {
             throw StorageError(
                 .amnesiac, "\(amnesia.message); if there is no better copy, repeat this with --accept amnesia")
         }
-        if let damage = report.damage, !risks.contains(.damage) {
+        if let damage = report.damage.first, !risks.contains(.damage) {
             throw StorageError(
                 .damaged,
                 "\(report.directory) is damaged, \(damage): if there is no better copy, repeat this with --accept "
@@ -142,8 +155,10 @@ package final class QuorumRecovery {
         module: StorageModule
     ) throws -> RecoveryReport {
         guard let hard = opened.found.hardState, let cluster = hard.cluster, let logged = opened.configuration else {
-            throw DaemonError(
-                .failed, "node \(configuration.id) never belonged to a cluster: there is nothing to recover")
+            let reason =
+                opened.found.lostCommits.map { "\($0); the rest of the data names no cluster" }
+                ?? "node \(configuration.id) never belonged to a cluster"
+            throw DaemonError(.failed, "\(reason): there is nothing to recover")
         }
         let membership = logged.membership
         for survivor in survivors where membership.slot(of: survivor.id) == nil && survivor.id != configuration.id {
@@ -181,10 +196,19 @@ package final class QuorumRecovery {
         guard let directory = survivor.directory else {
             return .init(id: survivor.id.rawValue, isNewer: false, isDamaged: false)
         }
+        func notComparable(_ reason: String) -> DaemonError {
+            DaemonError(
+                .usage,
+                "the log in \(directory) cannot be compared: \(reason); if there is no better copy, name node "
+                    + "\(survivor.id) without a directory")
+        }
         var other = configuration
         other.id = survivor.id
         other.dataDirectory = directory
         let inspection = try module.inspection(of: other)
+        if inspection.node == nil, inspection.groups.isEmpty, let damage = inspection.damage.first {
+            throw notComparable(damage.reason)
+        }
         guard let node = inspection.node else {
             throw DaemonError(
                 .usage,
@@ -196,11 +220,7 @@ package final class QuorumRecovery {
                 .usage, "\(directory) is not the data directory of node \(survivor.id): it belongs to node \(node)")
         }
         guard let group = inspection.groups.first(where: { $0.group == GroupID.first.rawValue }) else {
-            let reason = inspection.damage.first?.reason ?? "it is empty"
-            throw DaemonError(
-                .usage,
-                "the log in \(directory) cannot be compared: \(reason); if there is no better copy, name node "
-                    + "\(survivor.id) without a directory")
+            throw notComparable(inspection.damage.first?.reason ?? "it is empty")
         }
         if let cluster = group.hardState?.cluster, cluster != report.cluster {
             throw DaemonError(.usage, "\(directory) belongs to cluster \(cluster), not to \(report.cluster)")

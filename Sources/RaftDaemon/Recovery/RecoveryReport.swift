@@ -37,8 +37,8 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
     package var lost: [UInt64]
     /// The reason why the data is not what the node last wrote (rule M10); nil if it is.
     package var amnesia: String?
-    /// The first damaged entry of the log. It and all later entries are lost.
-    package var damage: String?
+    /// The damage, and what is lost with it, one line for each finding.
+    package var damage: [String] = []
 
     /// Whether the new cluster was created. Otherwise nothing was changed.
     package var isDone = false
@@ -69,7 +69,7 @@ package struct RecoveryReport: Encodable, Hashable, Sendable {
             Self.row("may be lost", loss),
         ]
         lines += survivors.map { Self.row("survivor \($0.id)", Self.text($0)) }
-        if let damage { lines.append(Self.row("damaged", damage + "; it and all later entries would be lost")) }
+        lines += damage.map { Self.row("damaged", $0) }
         if let amnesia { lines.append(Self.row("amnesiac", amnesia)) }
         if isDone, let newCluster, let newMember, let begins {
             lines += [

@@ -4,6 +4,6 @@ package enum RecoveryRisk: String, Hashable, Sendable, CaseIterable {
     case amnesia
     /// Another survivor has a newer log.
     case older
-    /// Entries of the log are damaged. They and all later entries are lost.
+    /// Entries, the write-ahead log or the snapshot are damaged. Everything after a gap in the log is lost.
     case damage
 }

@@ -19,7 +19,7 @@ package struct SnapshotFile: Hashable, Sendable {
     }
 
     var group: GroupID
-    var kind: Kind
+    package var kind: Kind
 
     package init(_ kind: Kind, of group: GroupID) {
         self.group = group
@@ -43,7 +43,7 @@ package struct SnapshotFile: Hashable, Sendable {
     }
 
     /// Returns nil if `name` is not exactly the name of such a file.
-    init?(named name: String) {
+    package init?(named name: String) {
         guard name.hasPrefix(Self.prefix), let group = UInt32(name.dropFirst(Self.prefix.count).prefix(8), radix: 16)
         else { return nil }
         self.init(.building, of: GroupID(rawValue: group))

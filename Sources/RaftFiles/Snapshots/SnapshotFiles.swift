@@ -1,5 +1,5 @@
 import Glibc
-import RaftCore
+package import RaftCore
 import RaftMembership
 import Synchronization
 
@@ -126,5 +126,11 @@ extension DataDirectory {
     /// - Parameter group: The group to list, or nil for all groups.
     func snapshotFiles(of group: GroupID? = nil) throws(StorageError) -> [SnapshotFile] {
         try names().compactMap { SnapshotFile(named: $0) }.filter { group == nil || $0.group == group }
+    }
+
+    /// Returns the path of the finished body with the highest index, or nil if there is none.
+    package func newestSnapshotFile() throws(StorageError) -> String? {
+        let finished = try snapshotFiles().compactMap { file in file.isPart ? nil : file.id.map { (file, $0.last) } }
+        return finished.max { $0.1.index < $1.1.index }.map { path(of: $0.0) }
     }
 }

@@ -17,6 +17,15 @@ extension DataDirectory {
     var repair: String { path + "/raft.mdb.repair" }
     var dirtyFlag: String { path + "/DIRTY" }
 
+    /// Returns a message if the directory has files that are made only after the environment. Call this if the
+    /// environment is missing. A new one would remove those files, and they may be the last copy of the data.
+    func lossOfEnvironment() throws(StorageError) -> String? {
+        guard try exists(path) else { return nil }
+        let (hasJournal, snapshot) = (try exists(journal), try newestSnapshotFile())
+        guard hasJournal || snapshot != nil else { return nil }
+        return "\(environment) is missing, but other data of the node is there: put it back if it still exists"
+    }
+
     /// Replaces the environment with `file`, durably. The file must already be synced.
     func install(_ file: String) throws(StorageError) {
         try rename(file, to: environment)

@@ -11,12 +11,14 @@ struct DirectoryOpening {
     let progressed: @Sendable () -> Void
 
     /// Opens the environment. The directory must be locked.
-    func open() throws -> LMDBEnvironment {
+    /// - Parameter salvaging: Whether to accept damaged entries after a failed write.
+    func open(salvaging: Bool) throws -> LMDBEnvironment {
         try directory.remove(directory.fresh)
         try directory.remove(directory.repair)
         // LMDB would follow links here.
         try Descriptor.checkPlain(directory.environment)
         if try !directory.exists(directory.environment) {
+            if let loss = try directory.lossOfEnvironment() { throw StorageError(.damaged, loss) }
             try create()
             try directory.remove(directory.dirtyFlag)
         } else if !options.broken.breaks(.trustNames) {
@@ -33,7 +35,9 @@ struct DirectoryOpening {
         if options.broken.breaks(.ignoreDirtyFlag) { dirty = false }
         // A dirty environment is never written to. It is copied, and the copy is verified.
         let used =
-            dirty ? try repair() : try inspect(directory.environment, settling: !options.broken.breaks(.trustPageCache))
+            dirty
+            ? try repair(salvaging: salvaging)
+            : try inspect(directory.environment, settling: !options.broken.breaks(.trustPageCache))
         return try openEnvironment(directory.environment, .readWrite, used: used)
     }
 
@@ -84,15 +88,14 @@ struct DirectoryOpening {
         let more = damage.count > 1 ? " (and \(damage.count - 1) more)" : ""
         throw StorageError(
             .damaged,
-            "\(path) is damaged: \(first)\(more); the command `inspect \(directory.path)` shows all damage; move the "
-                + "directory away and start the node again: it gets its data from the cluster")
+            "\(path) is damaged: \(first)\(more); the command `inspect \(directory.path)` shows all damage")
     }
 
     /// Replaces the environment with a verified copy. After a failed write or sync the page cache proves nothing (rule
     /// D2), so the copy is written to a new file, verified with every page and checksum, synced, and renamed.
-    private func repair() throws -> Int {
+    private func repair(salvaging: Bool) throws -> Int {
         do {
-            return try copyAndInstall()
+            return try copyAndInstall(salvaging: salvaging)
         } catch {
             // The file would take room that the next start needs.
             try? directory.remove(directory.repair)
@@ -100,10 +103,11 @@ struct DirectoryOpening {
         }
     }
 
-    private func copyAndInstall() throws -> Int {
+    private func copyAndInstall(salvaging: Bool) throws -> Int {
         let flag = "a write to \(directory.path) failed before"
         try PageFile(opening: directory.environment).copy(to: directory.repair, progressed: progressed)
         let used = try inspect(directory.repair, settling: false)
+        var isIntact = true
         try directory.translating {
             let copy = try openEnvironment(directory.repair, .readOnly, used: used)
             try copy.read { transaction in
@@ -114,12 +118,16 @@ struct DirectoryOpening {
                     // An entry that is in doubt only because of its predecessor is readable, and is not damage of the
                     // copy.
                     guard let fault = found.fault, found.damage?.isReadable != true else { continue }
+                    isIntact = false
+                    if salvaging { continue }
                     throw StorageError(.damaged, "\(flag), and the copy is damaged: group \(group), \(fault)")
                 }
             }
         }
         if let error = options.faults?(.repair) { throw StorageError(system: error, "sync", directory.repair) }
         try directory.install(directory.repair)
+        // The flag stays, so that no node starts until a new cluster has removed the damaged entries.
+        guard isIntact else { return used }
         try directory.remove(directory.dirtyFlag)
         try directory.synchronize()
         tracer.notice(

@@ -125,7 +125,7 @@ package struct LMDBGroupInspection: Hashable, Sendable {
 
     private mutating func visit(_ bytes: UnsafeRawBufferPointer, at index: LogIndex) {
         if let hardState, hardState.provenThrough > .zero, index == hardState.provenThrough.next {
-            note(index, "it may have followed another entry, so a leader must send it again")
+            note(index, "it may have followed another entry, so it and the later ones do not count")
         }
         let header: EntryHeader
         do {

@@ -27,6 +27,8 @@ package struct LMDBInspection: Hashable, Sendable {
     package private(set) var groups: [LMDBGroupInspection] = []
     /// Damage to the environment as a whole, one line for each finding.
     package private(set) var damage: [String] = []
+    /// Findings that need not be damage, one line for each.
+    package private(set) var notices: [String] = []
 
     /// Whether the directory has no damage.
     package var isIntact: Bool { damage.isEmpty && groups.allSatisfy(\.damage.isEmpty) }
@@ -37,6 +39,10 @@ package struct LMDBInspection: Hashable, Sendable {
     package init(directory path: String) throws {
         let directory = DataDirectory(path)
         guard try directory.exists(directory.environment) else {
+            if let loss = try directory.lossOfEnvironment() {
+                damage = [loss]
+                return
+            }
             throw StorageError(
                 .io,
                 "\(directory.path) is not a data directory of storage lmdb: it has no file raft.mdb; for another "
@@ -83,12 +89,10 @@ package struct LMDBInspection: Hashable, Sendable {
             var journaled: [StorageBatch] = []
             do {
                 if let note = try reader.journalNote(), note.isInUse {
-                    let journal = try Journal.open(
-                        at: directory.journal, O_RDONLY, environment: note.environment, broken: MutationSwitch())
-                    guard let journal else {
-                        throw StorageError(.damaged, "\(directory.journal) is missing or damaged")
-                    }
-                    journaled = try journal.commits(after: note.record).batches
+                    let content = try JournalContent(of: directory.journal, after: note)
+                    if let found = content.damage { damage.append(found) }
+                    if let notice = content.discarded { notices.append(notice) }
+                    journaled = content.batches
                 }
             } catch let error as StorageError {
                 damage.append(error.message)

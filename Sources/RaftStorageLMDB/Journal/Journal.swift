@@ -22,7 +22,7 @@ final class Journal: @unchecked Sendable {
     static let blockSize = 4096
     private static let magic = Array("SRJL".utf8)
     private static let version: UInt32 = 1
-    private static let frameSize = 24
+    static let frameSize = 24
 
     /// The number of the environment that the journal belongs to.
     let environment: UInt64
@@ -61,13 +61,11 @@ final class Journal: @unchecked Sendable {
     }
 
     /// Opens the journal of an environment. Returns nil if it is missing, was cut, or belongs to another one.
-    static func open(
-        at path: String, _ flags: Int32 = O_RDWR, environment: UInt64, broken: MutationSwitch
-    ) throws -> Journal? {
+    static func open(at path: String, environment: UInt64, broken: MutationSwitch) throws -> Journal? {
         // Not from `access`, which would follow a link.
         try Descriptor.checkPlain(path)
         guard access(path, F_OK) == 0 else { return nil }
-        let file = try Descriptor(opening: path, flags)
+        let file = try Descriptor(opening: path, O_RDWR)
         let blocks = Int(try file.size()) / blockSize
         let expected = header(environment, blocks: blocks)
         var found = [UInt8](repeating: 0, count: expected.count)
@@ -77,7 +75,7 @@ final class Journal: @unchecked Sendable {
         return Journal(file, environment: environment, blocks: blocks, broken: broken)
     }
 
-    private static func header(_ environment: UInt64, blocks: Int) -> [UInt8] {
+    static func header(_ environment: UInt64, blocks: Int) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(magic)
         writer.write(version)
@@ -128,7 +126,7 @@ final class Journal: @unchecked Sendable {
         try bytes.withUnsafeBytes { bytes in
             for start in 1..<blocks {
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[(start * Self.blockSize)...])
-                guard let (number, content) = record(rest) else { continue }
+                guard let (number, content) = Self.record(rest, of: environment, broken: broken) else { continue }
                 if number == numbers.lowerBound { records = [Record(number: numbers.upperBound, start: start)] }
                 guard number == numbers.upperBound else { continue }
                 let count = (Self.frameSize + content.count + Self.blockSize - 1) / Self.blockSize
@@ -173,58 +171,20 @@ final class Journal: @unchecked Sendable {
 
     // MARK: Reading
 
-    /// Returns the commits after the record `copied`, oldest first, and the number of the last one.
-    ///
-    /// The journal ends before the first record that is not whole: the process or the machine stopped while it was
-    /// written. If a later record is whole, an acknowledged one is lost (rule D11).
-    /// - Throws: `StorageError` code `damaged`.
-    func commits(after copied: UInt64) throws -> (batches: [StorageBatch], last: UInt64) {
-        let bytes = try [UInt8](unsafeUninitializedCapacity: blocks * Self.blockSize) { buffer, count in
-            count = try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: 0)
-        }
-        return try bytes.withUnsafeBytes { bytes in
-            var found: [UInt64: UnsafeRawBufferPointer] = [:]
-            for start in stride(from: Self.blockSize, to: bytes.count, by: Self.blockSize) {
-                if let (number, content) = record(UnsafeRawBufferPointer(rebasing: bytes[start...])), number > copied {
-                    found[number] = content
-                }
-            }
-            var batches: [StorageBatch] = []
-            var last = copied
-            while let content = found[last + 1] {
-                do throws(StorageError) {
-                    batches += try [StorageBatch](decoding: content)
-                } catch {
-                    throw StorageError(error.code, "\(file.path), record \(last + 1): \(error)")
-                }
-                last += 1
-            }
-            if broken.breaks(.ignoreLostRecord) { return (batches, last) }
-            guard UInt64(found.count) == last - copied else {
-                throw StorageError(
-                    .damaged,
-                    """
-                    \(file.path) is damaged: record \(last + 1) is missing and later ones are there, so acknowledged \
-                    writes are lost; move the data directory away and start the node again: it gets its data from the \
-                    cluster
-                    """)
-            }
-            return (batches, last)
-        }
-    }
-
     /// Returns the record at the start of `bytes`, or nil if there is no whole one.
-    private func record(_ bytes: UnsafeRawBufferPointer) -> (number: UInt64, content: UnsafeRawBufferPointer)? {
+    static func record(
+        _ bytes: UnsafeRawBufferPointer, of environment: UInt64, broken: MutationSwitch
+    ) -> (number: UInt64, content: UnsafeRawBufferPointer)? {
         var reader = ByteReader(bytes)
         // A command may hold the bytes of a record, but not the number of the environment, which is a secret.
         var owner = try? reader.read(UInt64.self)
         if broken.breaks(.takeForeignJournal) { owner = environment }
         guard owner == environment, let number = try? reader.read(UInt64.self),
-            let length = try? reader.read(UInt32.self), bytes.count >= Self.frameSize + Int(length)
+            let length = try? reader.read(UInt32.self), bytes.count >= frameSize + Int(length)
         else { return nil }
-        var record = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[..<(Self.frameSize + Int(length))]))
+        var record = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[..<(frameSize + Int(length))]))
         guard (try? record.readRaw(20)) != nil, (try? record.readChecksum()) == true else { return nil }
-        return (number, UnsafeRawBufferPointer(rebasing: record.buffer[Self.frameSize...]))
+        return (number, UnsafeRawBufferPointer(rebasing: record.buffer[frameSize...]))
     }
 
     /// Throws if the file is no longer the one at its path.

@@ -3,6 +3,7 @@ import RaftCore
 import RaftFiles
 import RaftMembership
 import RaftThreads
+import RaftTracing
 import Synchronization
 
 /// Acknowledges a commit after one write and one sync of a journal, and copies it to LMDB later (rules D7 to D13).
@@ -29,25 +30,22 @@ final class JournaledStorage: CompleteStorage {
         var note = lmdb.journalNote ?? JournalNote(environment: .random(in: 1...UInt64.max))
         var journal = try Journal.open(at: path, environment: note.environment, broken: options.broken)
         if note.isInUse {
-            guard let journal else {
-                throw StorageError(
-                    .damaged,
-                    """
-                    \(path) is missing or damaged, and it had acknowledged writes: put it back, or move the data \
-                    directory away and start the node again: it gets its data from the cluster
-                    """)
-            }
-            var (batches, last) = try journal.commits(after: note.record)
+            let content = try JournalContent(of: path, after: note, broken: options.broken)
+            if let damage = content.damage, !lmdb.isSalvaging { throw StorageError(.damaged, damage) }
+            if let notice = content.discarded { lmdb.tracer.notice(.recordDiscarded, notice, fields: [.path(path)]) }
+            var (batches, last) = (content.batches, content.last)
             if options.broken.breaks(.forgetJournal) { (batches, last) = ([], note.record) }
             if last > note.record {
                 note.record = last
                 do {
                     try lmdb.commit(batches, noting: note, isPromised: true)
                 } catch let error as StorageError where error.code == .full && lmdb.isUsable {
+                    guard content.damage == nil, let journal else { throw error }
                     return try resume(lmdb, with: batches, in: journal, through: note)
                 }
             }
-        } else if (try? journal?.commits(after: note.record))?.last != note.record {
+            if let damage = content.damage { return SalvagedStorage(lmdb, damage: damage) }
+        } else if !isEmpty(path, after: note, options) {
             // An older copy of the environment was put back. These records would mix with new ones (rule D8).
             journal = nil
         }
@@ -89,6 +87,12 @@ final class JournaledStorage: CompleteStorage {
         storage.copier.add(batches, leadingTo: try storage.check(batches), room: 0, blocks: 0)
         _ = try storage.copyIfThereIsRoom()
         return storage
+    }
+
+    /// Returns whether the journal at `path` is intact, and has no record that the environment lacks.
+    private static func isEmpty(_ path: String, after note: JournalNote, _ options: LMDBOptions) -> Bool {
+        guard let content = try? JournalContent(of: path, after: note, broken: options.broken) else { return false }
+        return content.damage == nil && content.last == note.record
     }
 
     private init(_ lmdb: LMDBStorage, journal: Journal, note: JournalNote, options: LMDBOptions) throws {

@@ -43,6 +43,12 @@ extension EventKind {
             "Damage in the storage was repaired from the node's own copy, which was verified first.")
     }
 
+    @inlinable public static var recordDiscarded: EventKind {
+        EventKind(
+            "raft.storage.discarded", id: "124a982fd33a4df78aa0386a1ce0b0dc", level: .notice, fields: "path",
+            "The last record of the write-ahead log was not whole. If the host has not crashed, check the disk.")
+    }
+
     @inlinable public static var mapGrown: EventKind {
         EventKind(
             "raft.map.grown", id: "c1ad79f8113d4522ab9ad40bcde146a8", level: .info, fields: "path bytes",

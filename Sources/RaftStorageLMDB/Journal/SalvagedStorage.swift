@@ -1,0 +1,36 @@
+import RaftCore
+import RaftMembership
+
+/// An environment whose journal is missing or damaged, opened to begin a new cluster (rules D11, Q1).
+///
+/// The first commit gives up the journal, in the same transaction. Until then no node starts on this data, because it
+/// may lack acknowledged writes.
+final class SalvagedStorage: CompleteStorage {
+    private let lmdb: LMDBStorage
+    private let damage: String
+
+    /// - Parameter damage: The damage of the journal, in one line.
+    init(_ lmdb: LMDBStorage, damage: String) {
+        self.lmdb = lmdb
+        self.damage = damage
+    }
+
+    var place: StoragePlace? { lmdb.place }
+
+    func recover(_ group: GroupID) throws -> RecoveredGroup {
+        var recovered = try lmdb.recover(group)
+        recovered.lostCommits = damage
+        return recovered
+    }
+
+    func commit(_ batches: [StorageBatch]) throws {
+        // With another number, the records that are left in the file belong to no environment.
+        try lmdb.commit(batches, noting: JournalNote(environment: .random(in: 1...UInt64.max)))
+    }
+
+    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try lmdb.entries(of: group, in: range, maxBytes: maxBytes)
+    }
+
+    func close() { lmdb.close() }
+}
