@@ -178,6 +178,12 @@ package struct NodeStartup: Sendable {
                 throw StorageError(.foreign, mismatch)
             }
             try Self.checkForOtherMembers(recovered, node)
+            if recovered.lostSnapshot > .zero, recovered.damage == nil {
+                let reason = "the snapshot at entry \(recovered.lostSnapshot) is missing or damaged"
+                tracer.warning(
+                    .snapshotFailed, "\(reason); the log has all entries, so nothing is lost: check the disk",
+                    fields: [.reason(reason)])
+            }
             var hardState: HardState
             if let amnesia = recovered.amnesia {
                 hardState = try beginNewIncarnation(after: amnesia, recovered, environment)

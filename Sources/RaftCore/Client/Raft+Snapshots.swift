@@ -5,7 +5,8 @@ extension Raft {
     /// Takes a snapshot of everything that this node has applied, and removes older entries from the log according to
     /// the options.
     ///
-    /// Any member can do this, and continues its work meanwhile.
+    /// Any member can do this, and continues its work meanwhile. If the newest snapshot already covers everything, its
+    /// file is verified, and written again only if it is damaged.
     ///
     /// - Returns: the snapshot, durable.
     /// - Throws: `RaftError` of code `snapshotFailed`.
@@ -50,6 +51,11 @@ extension Raft {
             throw StorageError(.missing, "this storage keeps no snapshots")
         }
         return try store.open(snapshot, of: .first)
+    }
+
+    /// Reports that the body of a snapshot cannot be read, so that the node replaces it (rule D3).
+    package func reportDamage(of snapshot: SnapshotID, _ error: any Error) {
+        driver.post(.snapshot(.damaged(snapshot, error)))
     }
 
     /// Creates a queue on which snapshot bodies are read for clients.

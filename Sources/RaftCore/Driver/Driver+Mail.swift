@@ -12,6 +12,7 @@ extension Driver {
         case .storage(.refused(let ids, let reason)): step(.writesRefused(ids, reason))
         case .storage(.probed(let hasRoom)): step(.diskProbed(hasRoom: hasRoom))
         case .storage(.logRoom(let bytes)): step(.logRoomMeasured(bytes))
+        case .storage(.snapshotDamaged(let id, let error)): step(.snapshotDamaged(id, "\(error)"))
         case .storage(.read(let batch, let peer, let stream)):
             step(.entriesRead(batch, for: peer, stream: stream))
         case .storage(.failed(let error)): fail("storage failed: \(error)", as: .storageFailed)

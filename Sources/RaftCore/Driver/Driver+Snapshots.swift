@@ -24,6 +24,10 @@ extension Driver {
             completion(.failure(Self.overloaded))
             return
         }
+        // The caller relies on the snapshot that it gets, and a file may have been harmed since it was written.
+        if let current = engine.currentSnapshot, storage.log.place != nil, let builder = snapshotWork.builder {
+            return builder.verify(current, then: .verified(id, compacts: compacts))
+        }
         step(.snapshotRequested(id, compacts: compacts))
     }
 
@@ -99,9 +103,10 @@ extension Driver {
             spans?.snapshotEnded(order, result.failure)
             step(.snapshotTaken(order, result))
         case .read(let bytes, let offset, let peer, let stream):
-            observers.tally.snapshots.sentBytes &+= UInt64(bytes?.count ?? 0)
+            observers.tally.snapshots.sentBytes &+= UInt64(bytes.count)
             step(.snapshotRead(bytes, offset: offset, for: peer, stream: stream))
         case .damaged(let id, let error): step(.snapshotDamaged(id, "\(error)"))
+        case .verified(let id, let compacts): step(.snapshotRequested(id, compacts: compacts))
         case .received(let id, let written, let isWhole):
             step(.snapshotReceived(id, written: written, isWhole: isWhole))
         case .notReceived(let id, let error):

@@ -170,7 +170,7 @@ extension Driver: Job {
         } while !engine.effects.isEmpty
         transport.flush()
         if !isStopped {
-            if now >= storage.nextWatch { storage.lookAfterData(at: now) }
+            if now >= storage.nextWatch { storage.lookAfterData(at: now, snapshot: engine.snapshots.newest?.id) }
             alarm.set(min(min(engine.nextDeadline, calls.forwarding.nextCheck), storage.nextAlarm))
         }
         if !snapshotWork.sent.isEmpty { snapshotWork.closeUnused(engine) }

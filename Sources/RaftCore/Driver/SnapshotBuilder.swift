@@ -72,6 +72,21 @@ final class SnapshotBuilder: Sendable {
             })
     }
 
+    /// Reads the whole body of a snapshot, reports damage, and then reports `end`. Any thread may call this.
+    func verify(_ snapshot: Snapshot, then end: SnapshotReport) {
+        serialQueue.schedule(
+            ClosureJob { [self] in
+                do {
+                    try snapshot.verify(try store.open(snapshot.id, of: group)) {
+                        if isCancelled.load(ordering: .relaxed) { throw CancellationError() }
+                    }
+                } catch {
+                    if !(error is CancellationError) { report(.damaged(snapshot.id, error)) }
+                }
+                report(end)
+            })
+    }
+
     /// Restores a machine from a snapshot. Any thread may call this.
     func restore(_ snapshot: Snapshot, from reader: (any SnapshotReader)?, _ restoration: Restoration) {
         guard let reader else { return }

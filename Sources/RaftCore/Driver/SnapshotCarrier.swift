@@ -4,9 +4,11 @@ import Synchronization
 /// The result of an operation on snapshots.
 enum SnapshotReport: Sendable {
     case taken(UInt64, SnapshotResult)
-    case read([UInt8]?, offset: UInt64, peer: NodeID, stream: UInt32)
-    /// The snapshot cannot be sent, because it is damaged.
+    case read([UInt8], offset: UInt64, peer: NodeID, stream: UInt32)
+    /// The body of the snapshot is missing, damaged or unreadable.
     case damaged(SnapshotID, any Error)
+    /// The newest snapshot was verified for this call. If it is damaged, that was reported before.
+    case verified(CallID, compacts: Bool)
     case received(SnapshotID, written: UInt64, isWhole: Bool)
     case notReceived(SnapshotID, any Error)
     case restored(Restoration)
@@ -94,10 +96,8 @@ final class SnapshotCarrier: Job {
             do {
                 let bytes = try read(snapshot, at: offset, count: count, &state)
                 report(.read(bytes, offset: offset, peer: peer, stream: stream))
-            } catch let error as StorageError where error.code == .damaged || error.code == .io {
-                report(.damaged(snapshot.id, error))
             } catch {
-                report(.read(nil, offset: offset, peer: peer, stream: stream))
+                report(.damaged(snapshot.id, error))
             }
         case .receive(let snapshot, let offset, let bytes):
             do {
@@ -124,6 +124,7 @@ final class SnapshotCarrier: Job {
         var body = try takeBody(of: snapshot.id, &state)
         defer { state.bodies.append(body) }
         let bytes = try body.reader.read(at: offset, count: count)
+        guard !bytes.isEmpty else { throw snapshot.damaged }
         // A transfer that starts again verifies the snapshot again.
         if offset == 0 { (body.size, body.checksum) = (0, 0) }
         let end = offset + UInt64(bytes.count)

@@ -32,7 +32,7 @@ final class StorageAccess: @unchecked Sendable {
             storage: log, serialQueue: serialQueue, group: group, options: options, pulse: pulse,
             clock: { environment.now() }, report: report)
         let isWatched = log.place != nil || log is MarkedStorage
-        watch = isWatched ? StorageWatch(log, environment, report: report) : nil
+        watch = isWatched ? StorageWatch(log, environment, group: group, report: report) : nil
         nextWatch = isWatched ? .origin : .distantFuture
     }
 
@@ -52,9 +52,10 @@ final class StorageAccess: @unchecked Sendable {
     func beat() { serialQueue.schedule(heartbeat) }
 
     /// Runs `watch` if its time has come. The driver calls this in every turn.
-    func lookAfterData(at now: Instant) {
+    /// - Parameter snapshot: The newest snapshot.
+    func lookAfterData(at now: Instant, snapshot: SnapshotID?) {
         nextWatch = now + StorageWatch.interval
-        watch?.wake()
+        watch?.wake(snapshot: snapshot)
     }
 
     /// The time at which `lookAfterData` must run even if nothing else happens, because the mark is behind the data.

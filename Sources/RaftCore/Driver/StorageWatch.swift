@@ -1,10 +1,12 @@
+import RaftMembership
 import Synchronization
 
 /// A periodic job beside the commits, on a queue of its own. It checks that the data is still where the next start will
 /// look for it, and updates the mark (rule M10).
 ///
 /// A deleted file can be written to while it is open. Without this check, a node would acknowledge writes that are lost
-/// when it stops (rule D1). Each run also tells the engine how much room the disk has for the log (rule D14).
+/// when it stops (rule D1). Each run also tells the engine how much room the disk has for the log (rule D14), and
+/// whether the file of the newest snapshot is gone: only a node that runs can write it again (rule D3).
 final class StorageWatch: Job {
     /// The time between two runs, in nanoseconds. The node notices missing data within a second, and the mark is at
     /// most a second old.
@@ -12,16 +14,21 @@ final class StorageWatch: Job {
 
     private let place: StoragePlace?
     private let marked: MarkedStorage?
+    private let snapshots: (any SnapshotStore)?
+    private let group: GroupID
+    private let newest = Mutex<SnapshotID?>(nil)
     private let serialQueue: any SerialQueue
     private let report: @Sendable (StorageReport) -> Void
     private let isUnderWay = Atomic(false)
 
     init(
-        _ storage: any LogStorage, _ environment: any RuntimeEnvironment,
+        _ storage: any LogStorage, _ environment: any RuntimeEnvironment, group: GroupID,
         report: @escaping @Sendable (StorageReport) -> Void
     ) {
         place = storage.place
         marked = storage as? MarkedStorage
+        snapshots = place == nil ? nil : storage.snapshots
+        self.group = group
         serialQueue = environment.makeQueue(for: .mark)
         self.report = report
     }
@@ -29,7 +36,8 @@ final class StorageWatch: Job {
     var isMarkStale: Bool { marked?.isStale == true }
 
     /// Schedules a run, unless the last one has not finished, for example because the disk hangs.
-    func wake() {
+    func wake(snapshot: SnapshotID?) {
+        newest.withLock { $0 = snapshot }
         if !isUnderWay.exchange(true, ordering: .acquiringAndReleasing) { serialQueue.schedule(self) }
     }
 
@@ -38,10 +46,23 @@ final class StorageWatch: Job {
             try place?.check()
             if let bytes = place?.logRoom() { report(.logRoom(bytes)) }
             try marked?.refresh()
+            checkSnapshot()
         } catch {
             report(.failed(error))
         }
         isUnderWay.store(false, ordering: .releasing)
+    }
+
+    /// Checks that the body of the newest snapshot exists with its size. Its readers verify the content.
+    private func checkSnapshot() {
+        guard let id = newest.withLock({ $0 }) else { return }
+        do {
+            _ = try snapshots?.open(id, of: group)
+        } catch let error as StorageError where error.code == .missing || error.code == .damaged {
+            report(.snapshotDamaged(id, error))
+        } catch {
+            // The process may have no free descriptor, which says nothing about the file.
+        }
     }
 
     /// Calls `next` after the last run, so that storage is closed when nothing uses it. Call `wake` no more.

@@ -178,6 +178,8 @@ enum StorageReport: Sendable {
     case probed(hasRoom: Bool)
     /// The number of bytes that the log may take on the disk.
     case logRoom(UInt64)
+    /// The body of this snapshot is missing or was cut.
+    case snapshotDamaged(SnapshotID, any Error)
     case read(EntryBatch, for: NodeID, stream: UInt32)
     case failed(any Error)
 }

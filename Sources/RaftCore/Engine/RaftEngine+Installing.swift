@@ -124,6 +124,7 @@ extension RaftEngine {
         verified = snapshot.last.index
         owedAppendReply = nil
         snapshots.newest = snapshot
+        snapshots.isDamaged = false
         copy = snapshot.copy
         snapshots.bytesAtLast = log.appendedBytes
         let wasRemoved = isRemoved

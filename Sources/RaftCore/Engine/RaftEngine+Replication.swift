@@ -16,7 +16,7 @@ extension RaftEngine {
         startReadRound()
     }
 
-    mutating func appendNoOp() {
+    private mutating func appendNoOp() {
         var builder = EntryBatchBuilder(firstIndex: log.last.index.next)
         builder.append(.noOp, term: term, payload: [])
         append(builder.finish())

@@ -11,7 +11,7 @@ extension RaftEngine {
     mutating func takeSnapshot() -> Bool {
         guard snapshots.taking == nil, snapshots.installing == nil, !snapshots.isImpossible, !isFenced, halt == nil,
             let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
-            applySubmitted > newestSnapshot, applySubmitted >= snapshots.lost, knowsOwnCopy,
+            isBetterSnapshot(at: applySubmitted), applySubmitted >= snapshots.lost, knowsOwnCopy,
             // The configuration at that position, unless a later committed one has already replaced it.
             let logged = configurations.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
         else { return false }
@@ -34,6 +34,16 @@ extension RaftEngine {
 
     /// The last index that the newest snapshot covers.
     var newestSnapshot: LogIndex { snapshots.newest?.last.index ?? .zero }
+
+    /// The newest snapshot, if it covers everything that is applied. A call for a snapshot then takes no other.
+    var currentSnapshot: Snapshot? {
+        isBetterSnapshot(at: applySubmitted) || snapshots.installing != nil ? nil : snapshots.newest
+    }
+
+    /// Returns whether a snapshot that ends at `index` would replace the newest one.
+    private func isBetterSnapshot(at index: LogIndex) -> Bool {
+        index > newestSnapshot || index == newestSnapshot && snapshots.isDamaged
+    }
 
     /// Returns the index up to `target` at which the next snapshot by number of entries is due; nil if none is.
     /// Snapshots are taken at multiples of the setting, so that all nodes take them at the same positions, and a new
@@ -67,7 +77,7 @@ extension RaftEngine {
     /// Removes what the newest snapshot covers from the log, and takes another snapshot for the rest, because the disk
     /// is full (rule D14).
     mutating func shortenLog() {
-        if snapshots.installing == nil, let newest = snapshots.newest,
+        if snapshots.installing == nil, !snapshots.isDamaged, let newest = snapshots.newest,
             let position = purgePosition(within: newest, retaining: 0, atMost: options.snapshotRetained)
         {
             log.purge(through: position)
@@ -79,11 +89,15 @@ extension RaftEngine {
     mutating func snapshotDeadlineReached() {
         times.snapshot =
             options.snapshotInterval > 0 ? now + options.snapshotInterval : .distantFuture
-        takeSnapshot()
+        if snapshots.isDamaged {
+            replaceDamagedSnapshot(snapshots.taking == nil ? "no other snapshot could be taken yet" : nil)
+        } else if options.snapshotInterval > 0 {
+            takeSnapshot()
+        }
     }
 
     mutating func requestSnapshot(_ id: CallID, compacts: Bool) {
-        if let newest = snapshots.newest, newest.last.index >= applySubmitted, snapshots.installing == nil {
+        if let newest = currentSnapshot {
             var write = snapshots.naming
             if compacts, let position = purgePosition(within: newest, retaining: 0) {
                 log.purge(through: position)
@@ -131,7 +145,7 @@ extension RaftEngine {
         case .taken(let snapshot):
             guard snapshot.last == taking.last else { return }
             // A newer snapshot from the leader may have been installed meanwhile.
-            if snapshot.last.index > newestSnapshot { adopt(snapshot, bytes: taking.bytes) }
+            if isBetterSnapshot(at: snapshot.last.index) { adopt(snapshot, bytes: taking.bytes) }
         case .failed(let reason), .impossible(let reason):
             if case .impossible = result { snapshots.isImpossible = true }
             // Without room for it, a large snapshot must not be tried again for each entry.
@@ -146,9 +160,15 @@ extension RaftEngine {
     /// L7).
     private mutating func adopt(_ snapshot: Snapshot, bytes: UInt64) {
         // The number of older entries that fit into their share, judged by the size of those since the last snapshot.
-        let size = (bytes - min(bytes, snapshots.bytesAtLast)) / UInt64(snapshot.last.index - newestSnapshot)
+        let size = (bytes - min(bytes, snapshots.bytesAtLast)) / UInt64(max(1, snapshot.last.index - newestSnapshot))
         var most = Int(clamping: logShare / (size + 1))
         if room.isFull { most = min(most, options.snapshotRetained) }
+        if snapshots.isDamaged {
+            // The new body may have the same identity, but a transfer still reads the old file.
+            let damaged = snapshots.newest?.id
+            leadership?.transfers.removeAll { $0.snapshot.id == damaged }
+            snapshots.isDamaged = false
+        }
         snapshots.newest = snapshot
         if copy == nil { copy = snapshot.copy }
         snapshots.bytesAtLast = bytes
@@ -196,7 +216,7 @@ extension RaftEngine {
     /// snapshot covers it, for example one from the leader; for the others a new snapshot is taken (rule W1).
     mutating func resumeSnapshotCalls() {
         guard !snapshots.calls.isEmpty, snapshots.taking == nil, snapshots.installing == nil else { return }
-        if let newest = snapshots.newest {
+        if let newest = snapshots.newest, !snapshots.isDamaged {
             func isCovered(_ call: SnapshotState.Call) -> Bool {
                 call.write == nil && call.through <= newest.last.index
             }
@@ -326,17 +346,31 @@ extension RaftEngine {
         continueTransfer(to: slot)
     }
 
-    /// Stops sending a snapshot whose body is damaged (rule D3). The state machine still has its state, so a new
-    /// snapshot at a later position replaces the damaged one. It is offered to peers after the back-off.
+    /// Stops sending a snapshot whose body is missing or damaged, whichever reader has found that (rule D3). The state
+    /// machine still has its state, so a new snapshot replaces the newest one. It is offered to peers after the
+    /// back-off.
     mutating func snapshotDamaged(_ id: SnapshotID, _ reason: String) {
+        let isSent = transfers.contains { $0.snapshot.id == id }
         leadership?.transfers.removeAll { $0.snapshot.id == id }
-        effects.append(.trace(.snapshotFailed(reason)))
-        guard snapshots.newest?.id == id, !takeSnapshot(), role == .leader, snapshots.taking == nil,
-            transfer == nil, log.last.index == newestSnapshot
-        else { return }
-        // Nothing was appended since the damaged snapshot, so a new one would have the same position. A no-op gives it
-        // a later one.
-        appendNoOp()
+        if snapshots.newest?.id != id {
+            if isSent { effects.append(.trace(.snapshotFailed(reason))) }
+        } else if !snapshots.isDamaged {
+            snapshots.isDamaged = true
+            replaceDamagedSnapshot(reason)
+        }
+    }
+
+    /// Orders a snapshot in place of the damaged one, and sets the time for the next attempt.
+    /// - Parameter reason: The reason for a warning; nil for none.
+    private mutating func replaceDamagedSnapshot(_ reason: String?) {
+        if let reason {
+            let warning =
+                "the snapshot at entry \(newestSnapshot) cannot be read: \(reason); this node writes a new one from "
+                + "its state machine: check the disk, and do not stop the node until that is done"
+            effects.append(.trace(.snapshotFailed(warning)))
+        }
+        times.snapshot = min(times.snapshot, now + 32 * options.electionTimeout.upperBound)
+        takeSnapshot()
     }
 
     mutating func receive(_ reply: InstallSnapshotReply, from sender: Member) {

@@ -7,6 +7,8 @@ package struct SnapshotState: Hashable, Sendable {
     /// The last index of a snapshot whose record exists but whose body is lost; zero if there is none. Only a snapshot
     /// of this position or a later one can replace it.
     var lost = LogIndex.zero
+    /// Whether the body of `newest` is missing or damaged. A snapshot of the same position may then replace it.
+    var isDamaged = false
     /// The snapshot that is being taken. Only one is taken at a time.
     package internal(set) var taking: Taking?
     package internal(set) var receiving: Receiving?

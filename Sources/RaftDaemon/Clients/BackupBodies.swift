@@ -36,9 +36,9 @@ final class BackupBodies: Job {
 
     deinit { state.withLock { $0.serialQueue?.stop() } }
 
-    /// Opens the body of a new snapshot.
+    /// Opens the body of a snapshot for a new backup.
     func open(_ id: SnapshotID, completion: @escaping @Sendable (Result<Void, RaftError>) -> Void) {
-        onQueue { bodies in completion(Result { () throws(RaftError) in _ = try bodies.reader(of: id) }) }
+        onQueue { bodies in completion(Result { () throws(RaftError) in _ = try bodies.openFile(of: id) }) }
     }
 
     func read(
@@ -59,6 +59,7 @@ final class BackupBodies: Job {
                     do {
                         return try reader.read(at: offset, count: count)
                     } catch {
+                        bodies.raft.reportDamage(of: id, error)
                         throw RaftError(.snapshotFailed, "snapshot \(id) cannot be read: \(error)")
                     }
                 })
@@ -82,15 +83,26 @@ final class BackupBodies: Job {
             return state.bodies[at].reader
         }
         if let known { return known }
-        try makeRoom(now)
+        return try openFile(of: id)
+    }
+
+    /// Opens a body, also if it is open already: a damaged file is replaced by one with the same identity.
+    private func openFile(of id: SnapshotID) throws(RaftError) -> any SnapshotReader {
+        let now = raft.now
+        if !state.withLock({ $0.bodies.contains { $0.id == id } }) { try makeRoom(now) }
         let reader: any SnapshotReader
         do {
             reader = try raft.openBody(of: id)
         } catch {
+            raft.reportDamage(of: id, error)
             throw RaftError(.snapshotFailed, "this node does not have snapshot \(id) any more: start the backup again")
         }
-        // Only this queue adds bodies, so the limit still holds.
-        state.withLock { $0.bodies.append(Body(id: id, reader: reader, lastRead: now)) }
+        // Only this queue adds bodies, so the limit still holds. The former file is closed outside the lock.
+        _ = state.withLock { state -> [Body] in
+            let before = state.bodies
+            state.bodies = before.filter { $0.id != id } + [Body(id: id, reader: reader, lastRead: now)]
+            return before
+        }
         raft.timedQueue.schedule(self, at: now + idleTimeout)
         return reader
     }

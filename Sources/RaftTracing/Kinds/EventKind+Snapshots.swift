@@ -9,7 +9,7 @@ extension EventKind {
     @inlinable public static var snapshotFailed: EventKind {
         EventKind(
             "raft.snapshot.failed", id: "1f9a38a960974785aae08cb188f05608", level: .warning, fields: "reason",
-            "A snapshot was not taken or not received. The reason says why. The node continues and tries again.")
+            "A snapshot was not taken, received or read. The reason says why. The node continues and tries again.")
     }
 
     @inlinable public static var snapshotOffered: EventKind {

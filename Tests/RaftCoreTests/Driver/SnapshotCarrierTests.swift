@@ -66,7 +66,7 @@ struct SnapshotCarrierTests {
             carrier = SnapshotCarrier(store: store, group: .first, serialQueue: serialQueue) { report in
                 let line: String
                 switch report {
-                case .read(let bytes, let offset, _, _): line = "\(offset): \(bytes.map { "\($0.count)" } ?? "gone")"
+                case .read(let bytes, let offset, _, _): line = "\(offset): \(bytes.count)"
                 case .damaged(_, let error):
                     line = (error as? StorageError)?.code == .damaged ? "damaged" : "unreadable"
                 default: line = "?"
@@ -102,13 +102,15 @@ struct SnapshotCarrierTests {
         #expect(other.read(at: 0) == ["0: 40"] && other.read(at: 40) == ["40: 20"])
     }
 
-    @Test("An unreadable body is reported as damaged, and a missing one as gone (D3)")
+    @Test("A body that is unreadable, missing or empty is reported (D3)")
     func unreadable() {
         let bench = Bench()
         bench.store.state.withLock { $0.failure = StorageError(.io, "Input/output error") }
         #expect(bench.read(at: 0) == ["unreadable"])
         bench.store.state.withLock { $0.failure = StorageError(.missing, "there is none") }
-        #expect(bench.read(at: 0) == ["0: gone"])
+        #expect(bench.read(at: 0) == ["unreadable"])
+        bench.store.state.withLock { $0 = Store.State(bytes: [], open: $0.open) }
+        #expect(bench.read(at: 0) == ["damaged"])
     }
 
     @Test("A body is open only while a peer receives it (D4)")

@@ -333,9 +333,7 @@ struct RepairTests {
         #expect(taken == [4] || leader.engine.snapshots.taking?.last.index == 4)
     }
 
-    @Test(
-        "A leader with a damaged snapshot takes a new one, and first appends an entry if there is no new one (D3)"
-    )
+    @Test("A damaged snapshot is written again, with a warning at each attempt, and serves no call until then (D3)")
     func rottenBody() throws {
         var leader = try TestEngine(log: [1, 1, 1])
         leader.lead()
@@ -347,22 +345,27 @@ struct RepairTests {
                 return snapshot.last.index
             }
         }
+        func warnings(_ effects: Effects) -> Int {
+            effects.orders.filter { if case .trace(.snapshotFailed) = $0 { true } else { false } }.count
+        }
         let rotten = Self.snapshot(at: last)
         leader.step(.applied(through: last.index))
         leader.engine.snapshots.newest = rotten
-        let effects = leader.step(.snapshotDamaged(rotten.id, "its checksum does not match its bytes"))
-        #expect(taken(effects).isEmpty && leader.engine.log.last.index == last.index.next)
-        // A second report appends no further entry.
-        leader.step(.snapshotDamaged(rotten.id, "its checksum does not match its bytes"))
-        #expect(leader.engine.log.last.index == last.index.next)
-        leader.settle([2])
-        leader.step(.applied(through: last.index.next))
-        #expect(taken(leader.step(.snapshotDamaged(rotten.id, "as before"))) == [last.index.next])
+        let first = leader.step(.snapshotDamaged(rotten.id, "its checksum does not match its bytes"))
+        #expect(taken(first) == [last.index] && warnings(first) == 1 && leader.engine.log.last == last)
+        leader.step(.snapshotTaken(leader.engine.snapshots.lastOrder, .failed("the disk is full")))
+        // The timer starts the next attempt, and further reports do not.
+        #expect(leader.step(.snapshotDamaged(rotten.id, "as before")).orders.isEmpty)
+        #expect(leader.engine.times.snapshot < .distantFuture)
+        leader.engine.times.snapshot = .origin
+        let second = leader.step(.deadlineReached)
+        #expect(taken(second) == [last.index] && warnings(second) == 1)
+        #expect(leader.step(.snapshotRequested(CallID(rawValue: 1), compacts: false)).snapshotOutcomes.isEmpty)
+        let written = leader.step(.snapshotTaken(leader.engine.snapshots.lastOrder, .taken(rotten)))
+        #expect(written.writes.map(\.snapshot) == [rotten] && leader.engine.currentSnapshot == rotten)
         // A report on a snapshot that was replaced meanwhile changes nothing.
-        leader.engine.snapshots.newest = Self.snapshot(at: leader.engine.log.last)
-        let nothing = leader.step(.snapshotDamaged(rotten.id, "as before"))
-        #expect(nothing.messages.isEmpty && nothing.writes.isEmpty)
-        #expect(nothing.orders.allSatisfy { if case .trace = $0 { true } else { false } })
+        let nothing = leader.step(.snapshotDamaged(Self.snapshot(at: Self.id(2, 1)).id, "it is gone"))
+        #expect(nothing.messages.isEmpty && nothing.writes.isEmpty && nothing.orders.isEmpty)
     }
 
     @Test("A voter with damaged configurations keeps its promise, even if it knows of no other voters (R6, D3)")
