@@ -4,7 +4,8 @@ import Synchronization
 
 /// A replicated machine in the test process, for tests of gateways and other services.
 ///
-/// It applies every command at once, like a healthy cluster. Set ``failure`` to see how a service handles errors.
+/// It applies every command at once, like a healthy cluster. Set ``failure`` to see how a service handles errors. A
+/// durable state machine continues where its database is, and `makeDurable` is called after each batch of commands.
 ///
 /// ```swift
 /// let counter = TestCluster(Counter())
@@ -24,6 +25,35 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
         var applied: LogIndex = 0
         var failure: RaftError?
         var calls: [Call] = []
+        /// Whether the state machine keeps its state on disk.
+        var isDurable = false
+
+        init(machine: Machine) {
+            self.machine = machine
+            do {
+                guard let stored = try (machine as? any DurableStateMachine)?.recoverDurableState() else { return }
+                (isDurable, applied) = (true, stored.applied)
+            } catch {
+                failure = RaftError(.stopped, "the state machine could not read its state: \(error)")
+            }
+        }
+
+        /// Applies the commands as one batch, and makes it durable as a node does (rule C5).
+        mutating func apply(batch commands: [Machine.Command]) -> [Result<Machine.Output, RaftError>] {
+            let before = applied
+            let results = commands.map { apply($0) }
+            guard isDurable, applied > before else { return results }
+            do {
+                // A real node refuses the database of this cluster.
+                try machine.makeDurableIfPossible(
+                    DurableState(applied: applied, cluster: ClusterID(high: 0, low: 1), version: Machine.version))
+                return results
+            } catch {
+                let reason = "the state machine could not write its state at entry \(applied): \(error)"
+                failure = RaftError(.stopped, reason)
+                return results.map { _ in .failure(RaftError(.failed, reason)) }
+            }
+        }
 
         mutating func apply(_ command: Machine.Command) -> Result<Machine.Output, RaftError> {
             let bytes: [UInt8]
@@ -83,7 +113,7 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
-        let results = state.withLock { state in commands.map { state.apply($0) } }
+        let results = state.withLock { $0.apply(batch: commands) }
         await delay()
         return results
     }

@@ -29,17 +29,6 @@ struct ClusterRecoveryTests {
         static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
     }
 
-    /// A tape whose database has the commands up to entry 7, and accepts no others.
-    struct StoredTape: DurableStateMachine {
-        private var tape = Tape(commands: (2...7).map { [UInt8($0)] })
-        mutating func apply(_ command: [UInt8]) -> Int { tape.apply(command) }
-        func recoverDurableState() -> DurableState? { DurableState(applied: 7, record: []) }
-        mutating func makeDurable(_ state: DurableState) throws { throw StorageError(.io, "nothing may be stored") }
-        func snapshot() throws -> (any SnapshotView)? { try tape.snapshot() }
-        static func encodeCommand(_ command: [UInt8], into bytes: inout [UInt8]) { bytes += command }
-        static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
-    }
-
     static let old = ClusterID(high: 1, low: 2)
     static let beginning = ClusterRecovery.Beginning(cluster: ClusterID(high: 3, low: 4))
 
@@ -133,15 +122,6 @@ struct ClusterRecoveryTests {
             ])
         #expect(try LMDBInspection(directory: place.data).isIntact)
         #expect(try FileMarkStore(at: mark).read()?.member == hard.member)
-    }
-
-    @Test("A durable machine ahead of the snapshot is recovered, and its database does not change (Q1, C5)")
-    func durableMachine() throws {
-        try prepare(withSnapshot: true)
-        let recovery = try open()
-        try recovery.recover(StoredTape(), as: Self.beginning)
-        recovery.close()
-        #expect(try started().1?.commands == (2...9).map { [UInt8($0)] })
     }
 
     @Test("The new cluster has the node at the given address (Q1)")

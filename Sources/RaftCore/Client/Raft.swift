@@ -52,6 +52,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
                     storage: opened.storage, group: .first, options: startup.options, gate: driver.readGate,
                     gauge: driver.sessionGauge, pulse: startup.liveness, tally: driver.proposalTally,
                     forwarded: driver.calls.forwarding.calls, crashes: opened.crashes,
+                    logEnd: driver.engine.isVoter ? recovered.damage?.lastIndex ?? recovered.terms.last.index : nil,
                     clock: { environment.now().rawValue },
                     report: driver.machineReport)
             },

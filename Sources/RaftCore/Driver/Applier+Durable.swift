@@ -1,4 +1,4 @@
-import RaftMembership
+package import RaftMembership
 import RaftTracing
 
 // Support for machines that store their applied index themselves (rule C5).
@@ -8,7 +8,11 @@ extension MachineApplier {
         state.isDurable = false
         do {
             guard let own = try (machine as? any DurableStateMachine)?.recoverDurableState() else { return }
+            guard own.applied == .zero || !own.record.isEmpty else {
+                throw StorageError(.damaged, "it has applied entry \(own.applied), but has no `DurableState.record`")
+            }
             try state.readRecord(own.record)
+            state.isUnconfirmed = state.cluster != nil
             state.isDurable = true
             // Entries up to this index are skipped, because the state already contains their effects.
             state.applied = own.applied
@@ -20,12 +24,44 @@ extension MachineApplier {
         }
     }
 
+    /// Checks that the state that was found on disk belongs to the log of `cluster`. Otherwise the state machine would
+    /// skip entries that it has never seen, so the node stops.
+    /// - Returns: false if the state machine has failed.
+    func confirmState(in cluster: ClusterID?) -> Bool {
+        state.isUnconfirmed = false
+        let reason: String
+        if let own = state.cluster, let cluster, own != cluster {
+            reason =
+                "the database of the state machine belongs to cluster \(own), but the log of this node to "
+                + "cluster \(cluster): give the state machine an empty database, or "
+                + "the one of this cluster"
+        } else if let logEnd, state.applied > logEnd {
+            reason =
+                "the database of the state machine has applied entry \(state.applied), but the log of this node ends "
+                + "at entry \(logEnd): put back the data directory that belongs to it; if that is lost, start this "
+                + "node with an empty one, or use the command recover if it is the last node"
+        } else {
+            return true
+        }
+        state.condition = .failed
+        report(.failed(reason, as: .nodeFenced))
+        return false
+    }
+
+    /// The error for reads of a state that may belong to another cluster.
+    static var unconfirmedState: RaftError {
+        RaftError(
+            .unconfirmed,
+            "this node does not know yet whether the database of its state machine belongs to its cluster: try again, "
+                + "or ask another node")
+    }
+
     /// Makes the applied state durable, in one transaction with the applied index and the framework's record. Does
     /// nothing for other machines.
     /// - Returns: false if the machine has failed.
     func makeDurable() -> Bool {
         // A witness has no state that could be made durable.
-        guard state.isDurable == true, isStored, !state.isWitness else { return true }
+        guard state.isDurable == true, !state.isWitness else { return true }
         let record = state.record ?? state.encodeRecord()
         state.record = record
         do {
@@ -85,5 +121,15 @@ extension ApplierState {
             throw StorageError(.damaged, "the framework's record in the machine's data \(error)")
         }
         record = bytes
+    }
+}
+
+extension DurableState {
+    /// Creates the state of a cluster without client sessions.
+    package init(applied: LogIndex, cluster: ClusterID, version: Int) {
+        var state = ApplierState(applied: applied)
+        state.cluster = cluster
+        state.version = version
+        self.init(applied: applied, record: state.encodeRecord())
     }
 }

@@ -80,6 +80,8 @@ struct ApplierState {
     var record: [UInt8]?
     /// Whether the machine stores its applied index itself (rule C5); nil until the machine was asked.
     var isDurable: Bool?
+    /// Whether the state was found on disk, and is not yet known to belong to this node's log (rule C5).
+    var isUnconfirmed = false
     /// Whether this node is a witness. A witness gets entries without bodies, and applies none of them (rule X2).
     var isWitness = false
     var condition = Condition.working
@@ -130,8 +132,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     let crashes: CrashCounter
     /// The work before which the machine halts, because earlier processes have crashed there; nil if there is none.
     let barrier: MachineWork?
-    /// Whether a durable machine stores its state. It does not while a cluster is recovered.
-    let isStored: Bool
+    /// The end of a voter's log at the start. A durable state cannot be beyond it (rule C6). Nil for other nodes, which
+    /// may have lost their log and get it again.
+    let logEnd: LogIndex?
     /// The versions of the machine that this program knows.
     let release: MachineRelease
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
@@ -156,7 +159,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         options: EngineOptions = EngineOptions(), gate: ReadGate? = nil,
         gauge: SessionGauge = SessionGauge(), pulse: LivenessCounters = LivenessCounters(),
         tally: ProposalTally = ProposalTally(), forwarded: ForwardedCalls = ForwardedCalls(),
-        crashes: CrashCounter = CrashCounter(), isStored: Bool = true,
+        crashes: CrashCounter = CrashCounter(), logEnd: LogIndex? = nil,
         clock: @escaping @Sendable () -> UInt64 = { 0 },
         report: @escaping @Sendable (ApplyReport) -> Void
     ) {
@@ -176,7 +179,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         var barrier = crashes.barrier
         if options.breaks(.forgetCrashes) { barrier = nil }
         self.barrier = barrier
-        self.isStored = isStored
+        self.logEnd = logEnd
         release = MachineRelease(of: machine)
         self.clock = clock
         self.report = report
@@ -320,6 +323,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 read.fail(refusal)
                 return
             }
+            guard !state.isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
             var isHalted = state.condition == .halted
             if options.breaks(.readHalted) { isHalted = false }
             // By now the driver knows of the halt. Its error names the leader.
@@ -346,6 +350,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             guard state.condition != .failed else { return }
             // The state of another cluster does not count. Its index may be higher than that of a restored backup.
             let isOtherCluster = state.cluster.map { $0 != snapshot.cluster } ?? false
+            if isOtherCluster { state.isUnconfirmed = false }
+            guard !state.isUnconfirmed || confirmState(in: snapshot.cluster) else { return }
             guard snapshot.last.index > state.applied || isOtherCluster else {
                 // A machine that stores its applied index itself already has this state, or a later one (rules C5, S2).
                 if state.isDurable == true { report(.applied(through: snapshot.last.index)) }
@@ -418,6 +424,12 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         var began: UInt64?
         dropPassed(&waiters)
         do {
+            if state.isUnconfirmed {
+                // No snapshot came first, so the log begins with the configuration that formed the cluster.
+                let first = try entries.first ?? storage.entries(of: group, in: 1..<2, maxBytes: 1)
+                let payload = first.withPayload(at: 0) { try? MembershipCodec.decode($0) }
+                guard confirmState(in: payload?.cluster) else { return fail(waiters, refusal) }
+            }
             while state.applied < index {
                 var batch: EntryBatch
                 if let next = cached.first {

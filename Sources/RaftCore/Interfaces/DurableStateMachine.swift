@@ -5,6 +5,8 @@ public import RaftMembership
 ///
 /// A plain machine lives in memory: at each start it is restored from the newest snapshot, and the rest of the log is
 /// applied again. A durable machine continues where its last transaction ended.
+///
+/// The node stops if the database belongs to another cluster than its log, unless a snapshot replaces the state first.
 public protocol DurableStateMachine: StateMachine {
     /// Returns what the last transaction wrote; `DurableState.initial` for a new machine. Called once, before anything
     /// else.
@@ -40,7 +42,7 @@ public struct DurableState: Hashable, Sendable {
 
 extension StateMachine {
     /// Makes a durable machine write its state. Does nothing for any other machine.
-    mutating func makeDurableIfPossible(_ state: DurableState) throws {
+    package mutating func makeDurableIfPossible(_ state: DurableState) throws {
         try (Self.self as? any DurableStateMachine.Type)?.makeDurable(&self, state)
     }
 }

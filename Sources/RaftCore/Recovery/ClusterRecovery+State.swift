@@ -2,30 +2,56 @@ import RaftMembership
 import Synchronization
 
 extension ClusterRecovery {
-    /// Returns the state after the last entry of the log. It is computed by the same applier as in a running node.
+    /// The source of the first state of a new cluster.
+    enum FirstState {
+        case view(StateView)
+        /// The node's own snapshot.
+        case snapshot(Snapshot)
+    }
+
+    /// Returns the latest state that can be had without a change on disk, and the last entry whose effects it holds.
     ///
-    /// A durable machine stores nothing: some entries may not be committed, and the old cluster may start again.
-    func stateAtTheEnd(of machine: some StateMachine) throws -> StateView {
+    /// A state machine in memory gets all entries, from the same applier as in a running node. A durable one gets none.
+    /// Its snapshot might lack what `makeDurable` has not stored, and nothing may be stored: some entries may not be
+    /// committed, and the old cluster may start again.
+    func latestState(of machine: some StateMachine) throws -> (state: FirstState, applied: LogIndex) {
         guard found.snapshot != nil || found.terms.base == .zero else {
             throw StorageError(.misuse, "the log begins after \(found.terms.base), and there is no snapshot")
+        }
+        if let mismatch = configuration?.membership.versions.mismatch(
+            with: MachineRelease(of: machine).versions, of: "this node")
+        {
+            throw StorageError(.foreign, mismatch)
         }
         let outcome = Outcome()
         let applier = MachineApplier(
             machine: machine, applied: .zero, serialQueue: NoQueue(), isInline: true, storage: storage, group: .first,
-            isStored: false, report: { outcome.take($0) })
-        // A log that begins with its first entry needs no snapshot, which may be damaged.
-        if let snapshot = found.snapshot, found.terms.base != .zero {
-            try restore(snapshot, through: applier, outcome)
+            report: { outcome.take($0) })
+        applier.recoverDurableState()
+        try outcome.check()
+        if applier.state.isDurable == true {
+            let cluster = found.hardState?.cluster
+            let isOwn = applier.state.cluster == cluster
+            if let snapshot = found.snapshot, !isOwn || applier.state.applied < snapshot.last.index {
+                return (.snapshot(snapshot), snapshot.last.index)
+            }
+            _ = applier.confirmState(in: cluster)
+        } else {
+            // A log that begins with its first entry needs no snapshot, which may be damaged.
+            if let snapshot = found.snapshot, found.terms.base != .zero {
+                try restore(snapshot, through: applier, outcome)
+            }
+            applier.submit(.apply(through: found.terms.last.index, entries: [], waiters: WaiterQueue()))
+            applier.run()
         }
-        applier.submit(.apply(through: found.terms.last.index, entries: [], waiters: WaiterQueue()))
-        applier.run()
         try outcome.check()
         applier.submit(.view { outcome.take($0) })
         applier.run()
-        guard let state = try outcome.view() else {
+        guard let view = try outcome.view() else {
             throw StorageError(.misuse, "this machine gives no snapshots, and a new cluster begins with one")
         }
-        return state
+        // The first entry is a configuration, which does not change the state.
+        return (.view(view), max(view.applied, 1))
     }
 
     /// Opens and verifies the body of the node's snapshot, for a state that cannot be computed without it.
@@ -46,7 +72,6 @@ extension ClusterRecovery {
         applier.submit(.restore(snapshot) { outcome.take($0) })
         applier.run()
         try outcome.check()
-        // A durable machine already has this state, or a later one.
         guard let restoration = outcome.restoration else { return }
         try SnapshotBody.readState(snapshot, from: try body(of: snapshot), isCancelled: { false }) {
             try restoration.restore($0, from: $1)

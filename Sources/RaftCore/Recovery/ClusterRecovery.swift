@@ -5,8 +5,9 @@ package import RaftMembership
 /// is for daemons with their own machines.
 ///
 /// The new cluster has a new identity and the node a new incarnation, so that members of the old cluster do not talk to
-/// it. The new log begins with a snapshot and contains no old entries. Position, configuration, identity and log change
-/// in one commit: after a crash the data belongs either to the old cluster or to the new one, and both can start.
+/// it. The new log begins with a snapshot. It contains old entries only if a durable state machine has not applied them
+/// yet. Position, configuration, identity and log change in one commit.
+/// After a crash the data belongs either to the old cluster or to the new one, and both can start.
 ///
 /// The storage is open in this process from `init` to `close`. Calls block as long as the disk and the machine do. Make
 /// one call at a time.
@@ -77,7 +78,7 @@ package final class ClusterRecovery {
     /// Starts a new cluster with everything that this node has. That includes uncommitted entries, because some of them
     /// may have been acknowledged.
     /// - Parameters:
-    ///   - machine: The machine in its initial state. All entries are applied to it.
+    ///   - machine: The machine in its initial state. All entries are applied to it, unless it is durable.
     ///   - acceptingDamage: Whether to continue if entries are damaged or commits are lost. Only the entries before
     ///     the first such place are then used.
     /// - Returns: The first snapshot of the new cluster.
@@ -100,18 +101,51 @@ package final class ClusterRecovery {
             throw StorageError(.damaged, found.fault ?? "entries from \(damage.firstIndex) on are damaged")
         }
         if let reason = found.lostCommits, !acceptingDamage { throw StorageError(.damaged, reason) }
+        let (state, applied) = try latestState(of: machine)
         // The new position is also after the damaged entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
         // possible one (rule V15).
         let end = LogID(
             term: max(found.terms.last.term, found.damage?.lastTerm ?? .zero),
-            index: max(found.terms.last.index, found.damage?.lastIndex ?? .zero))
-        let snapshot = try first(after: end, before, as: beginning)
-        let view = try stateAtTheEnd(of: machine)
-        return try begin(snapshot, startCounter: hard.startCounter) { writer in
-            try SnapshotBody.write(
-                view.machine, record: view.sessions.encode(), as: snapshot, to: writer, isCancelled: { false })
+            index: max(found.terms.last.index, found.damage?.lastIndex ?? .zero, applied))
+        var snapshot = try first(after: end, before, as: beginning)
+        var changes: [StorageBatch] = []
+        if applied < found.terms.last.index {
+            (snapshot, changes) = try keepEntries(after: applied, in: snapshot)
         }
+        return try begin(snapshot, keeping: changes, startCounter: hard.startCounter) { writer in
+            switch state {
+            case .view(let view):
+                try SnapshotBody.write(
+                    view.machine, record: view.sessions.encode(), as: snapshot, to: writer, isCancelled: { false })
+            case .snapshot(let old): try copy(old, from: try body(of: old), as: snapshot, to: writer)
+            }
+        }
+    }
+
+    /// Moves the first snapshot back to `applied`, so that the new cluster applies the later entries when it starts.
+    /// - Returns: The snapshot, and the changes that make those entries part of the new cluster. Each configuration
+    ///   keeps only its versions (rule C10).
+    private func keepEntries(after applied: LogIndex, in first: Snapshot) throws -> (Snapshot, [StorageBatch]) {
+        func renewed(_ old: LoggedMembership) throws -> Membership {
+            let new = first.configuration.membership
+            return try Membership(
+                members: new.members, voters: [node], highestIncarnations: new.highestIncarnations,
+                versions: old.membership.versions)
+        }
+        guard let term = found.terms.term(at: applied),
+            let before = found.configurations.last(where: { $0.id.index <= applied }) ?? found.snapshot?.configuration
+        else { throw StorageError(.damaged, "the log has no entry \(applied), or no configuration before it") }
+        let position = LogID(term: term, index: applied)
+        var changes = [StorageBatch(group: .first, truncateAfter: found.terms.last.index)]
+        for old in found.configurations where old.id.index > applied {
+            var builder = EntryBatchBuilder(firstIndex: old.id.index)
+            let payload = ConfigurationPayload(cluster: first.cluster, membership: try renewed(old))
+            builder.append(.configuration, term: old.id.term, payload: MembershipCodec.encode(payload))
+            changes.append(StorageBatch(group: .first, repairs: builder.finish()))
+        }
+        let configuration = LoggedMembership(id: position, membership: try renewed(before))
+        return (Snapshot(last: position, cluster: first.cluster, configuration: configuration), changes)
     }
 
     /// Starts a new cluster with the state of a backup. The node must not have any history.
@@ -144,19 +178,27 @@ package final class ClusterRecovery {
             try machine.restore(from: source)
         }
         return try begin(snapshot, startCounter: hard?.startCounter ?? 0) { writer in
-            var whole = snapshot
-            whole.size = backup.size
-            whole.checksum = backup.checksum
-            var offset: UInt64 = 0
-            while offset < backup.size {
-                let bytes = try body.read(at: offset, count: Int(min(1 << 20, backup.size - offset)))
-                guard !bytes.isEmpty else { throw backup.damaged }
-                try bytes.withUnsafeBytes { try writer.append($0) }
-                offset += UInt64(bytes.count)
-            }
-            try writer.finish(as: whole)
-            return whole
+            try copy(backup, from: body, as: snapshot, to: writer)
         }
+    }
+
+    /// Writes the verified body of `old` as that of `snapshot`.
+    /// - Returns: `snapshot` with its size and checksum.
+    private func copy(
+        _ old: Snapshot, from body: any SnapshotReader, as snapshot: Snapshot, to writer: any SnapshotWriter
+    ) throws -> Snapshot {
+        var whole = snapshot
+        whole.size = old.size
+        whole.checksum = old.checksum
+        var offset: UInt64 = 0
+        while offset < old.size {
+            let bytes = try body.read(at: offset, count: Int(min(1 << 20, old.size - offset)))
+            guard !bytes.isEmpty else { throw old.damaged }
+            try bytes.withUnsafeBytes { try writer.append($0) }
+            offset += UInt64(bytes.count)
+        }
+        try writer.finish(as: whole)
+        return whole
     }
 
     // MARK: The beginning
@@ -190,8 +232,10 @@ package final class ClusterRecovery {
     /// Writes the snapshot's body, which is invalid until a commit names it; then makes one commit, and then updates
     /// the mark. Until that commit the old mark describes data that lacks something (rule M10). Afterwards the data has
     /// a later incarnation than the mark.
+    /// - Parameter changes: The changes for entries that stay after the snapshot; empty if none stay.
     private func begin(
-        _ snapshot: Snapshot, startCounter: UInt64, _ write: (any SnapshotWriter) throws -> Snapshot
+        _ snapshot: Snapshot, keeping changes: [StorageBatch] = [], startCounter: UInt64,
+        _ write: (any SnapshotWriter) throws -> Snapshot
     ) throws -> Snapshot {
         guard let store = storage.snapshots else {
             throw StorageError(.misuse, "this storage keeps no snapshots, and a new cluster begins with one")
@@ -204,17 +248,18 @@ package final class ClusterRecovery {
             writer.discard()
             throw error
         }
+        let last = changes.isEmpty ? whole.last : found.terms.last
         let hard = HardState(
             cluster: whole.cluster, member: whole.configuration.membership.members[0].member,
-            startCounter: startCounter, term: whole.last.term, commitHint: whole.last.index)
+            startCounter: startCounter, term: last.term, commitHint: last.index)
         var batch = StorageBatch(group: .first, snapshot: whole, purgeThrough: whole.last, hardState: hard)
         if broken.breaks(.recoverInTwoCommits) {
             try storage.commit([StorageBatch(group: .first, hardState: hard)])
             batch.hardState = nil
         }
-        try storage.commit([batch])
+        try storage.commit(changes + [batch])
         do {
-            try mark?.write(NodeMark(hard, last: whole.last))
+            try mark?.write(NodeMark(hard, last: last))
         } catch {
             throw StorageError(
                 .io, "cluster \(whole.cluster) has begun, but the node's mark could not be written: \(error)")

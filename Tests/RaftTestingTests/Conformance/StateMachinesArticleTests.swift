@@ -129,6 +129,15 @@ struct StateMachinesArticleTests {
         #expect(try again.recoverDurableState() == state)
     }
 
+    @Test("A test cluster makes a durable state machine store its state, and continues where that ends (C5)")
+    func tillInTestCluster() async throws {
+        let database = TillDatabase()
+        _ = try await TestCluster(Till(database)).propose(batch: [3, 4])
+        #expect(try database.read().cents == 7)
+        #expect(try await TestCluster(Till(database)).propose(1) == 8)
+        #expect(try database.read().state.applied == 3)
+    }
+
     @Test("A machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
     func daemon() throws {
         var counter = Counter()
