@@ -248,7 +248,7 @@ struct JournalTests {
         let sink = MemorySink()
         try place.open(Self.options(), tracer: RaftTracer(sink: sink, level: .notice)).close()
         let expected = wrongByte == nil ? 0 : 1
-        #expect(sink.events(of: .recordDiscarded).count == expected)
+        #expect(sink.events(of: .storageDiscarded).count == expected)
         #expect(inspection.isIntact && inspection.notices.count == expected)
     }
 

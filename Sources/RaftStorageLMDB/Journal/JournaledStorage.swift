@@ -32,7 +32,7 @@ final class JournaledStorage: CompleteStorage {
         if note.isInUse {
             let content = try JournalContent(of: path, after: note, broken: options.broken)
             if let damage = content.damage, !lmdb.isSalvaging { throw StorageError(.damaged, damage) }
-            if let notice = content.discarded { lmdb.tracer.notice(.recordDiscarded, notice, fields: [.path(path)]) }
+            if let notice = content.discarded { lmdb.tracer.notice(.storageDiscarded, notice, fields: [.path(path)]) }
             var (batches, last) = (content.batches, content.last)
             if options.broken.breaks(.forgetJournal) { (batches, last) = ([], note.record) }
             if last > note.record {

@@ -17,7 +17,7 @@ extension EventKind {
         .peerDamaged, .protocolViolation, .messageIgnored, .messageRefused, .nodeFenced, .nodeAmnesiac, .nodeDisowned,
         .machineHalted, .machineResumed, .machineCrashed,
         .storageOpened, .storageRecovered, .storageFailed, .diskStalled, .diskFull, .diskRoom, .storageRepaired,
-        .recordDiscarded, .mapGrown, .storageCompacted, .markMissing, .listenerStarted, .listenerRemoved,
+        .storageDiscarded, .mapGrown, .storageCompacted, .markMissing, .listenerStarted, .listenerRemoved,
         .clientConnected, .clientRefused, .sessionOpened, .sessionExpired,
         .nodeStarted, .nodeStopping, .nodeStopped, .configurationIgnored, .configurationHint, .levelChanged,
         .configurationReloaded, .configurationRefused, .certificatesReplaced, .certificatesRefused,

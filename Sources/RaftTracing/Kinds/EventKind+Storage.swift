@@ -43,7 +43,7 @@ extension EventKind {
             "Damage in the storage was repaired from the node's own copy, which was verified first.")
     }
 
-    @inlinable public static var recordDiscarded: EventKind {
+    @inlinable public static var storageDiscarded: EventKind {
         EventKind(
             "raft.storage.discarded", id: "124a982fd33a4df78aa0386a1ce0b0dc", level: .notice, fields: "path",
             "The last record of the write-ahead log was not whole. If the host has not crashed, check the disk.")
