@@ -103,6 +103,21 @@ struct RaftClientSessionTests {
         await client.close()
     }
 
+    @Test(
+        "A batch ends at a command that is rejected or unknown, but not at one that was refused (W1)",
+        arguments: [RaftError.Outcome.rejected, .unknown, .committed])
+    func batch(outcome: RaftError.Outcome) async throws {
+        let node = try await node { call, _ in call.serial == 2 ? Self.error(.tooLarge, outcome) : .ok([7]) }
+        let client = client(node)
+        let outcomes = try await client.makeSession().propose(batch: [[1], [2], [3]])
+        let fates = outcomes.map { result -> RaftError.Outcome in
+            if case .failure(let error) = result { error.outcome } else { .committed }
+        }
+        #expect(fates == [.committed, outcome, outcome == .committed ? .committed : .rejected])
+        #expect(calls(node).count == (outcome == .committed ? 3 : 2))
+        await client.close()
+    }
+
     @Test("A command that no node accepted is rejected (W1)")
     func neverSent() async throws {
         let node = try await node { _, _ in Self.error(.notLeader, .rejected) }

@@ -35,6 +35,29 @@ struct ReplicatedTests {
         }
     }
 
+    /// A state machine whose negative commands need a version that is not in use.
+    struct Planned: StateMachine, Codable {
+        private(set) var total = 0
+
+        static func version(of amount: Int) -> Int { amount < 0 ? 2 : 1 }
+
+        mutating func apply(_ amount: Int) throws -> Int {
+            total += amount
+            return total
+        }
+
+        func answer(_ question: String) throws -> Int { total }
+    }
+
+    @Test("No command of a batch is applied after one that needs a later version (C9, W1)")
+    func noGapInBatch() async throws {
+        let node = try await start(Planned())
+        let outcomes = try await node.propose(batch: [1, -1, 10])
+        #expect(outcomes.map { try? $0.get() } == [1, nil, nil])
+        #expect(try await node.query("total") == 1)
+        await node.shutdown()
+    }
+
     /// Starts a cluster of one node.
     private func start<Machine: StateMachine>(_ machine: Machine) async throws -> Raft<Machine> {
         let node = try await Raft.start(

@@ -34,11 +34,23 @@ public final class RaftClientSession: Replicated {
         try await proposeForIndex(command).output
     }
 
-    /// Proposes several encoded commands. Each is applied exactly once, in the given order.
+    /// Proposes several encoded commands. Each is applied exactly once, in the given order. After a command that is
+    /// rejected or whose outcome is unknown, the others are not sent.
     public func propose(batch commands: [[UInt8]]) async throws(RaftError) -> [Result<[UInt8], RaftError>] {
         var outcomes: [Result<[UInt8], RaftError>] = []
         for command in commands {
-            do { outcomes.append(.success(try await propose(command))) } catch { outcomes.append(.failure(error)) }
+            do throws(RaftError) {
+                outcomes.append(.success(try await propose(command)))
+            } catch {
+                outcomes.append(.failure(error))
+                guard error.outcome != .committed else { continue }
+                let unsent = RaftError(
+                    error.outcome == .rejected ? error.code : .cancelled,
+                    "the command was not sent, because an earlier one of its batch failed: \(error.message)",
+                    outcome: .rejected, leader: error.leader)
+                while outcomes.count < commands.count { outcomes.append(.failure(unsent)) }
+                break
+            }
         }
         return outcomes
     }

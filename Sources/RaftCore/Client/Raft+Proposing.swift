@@ -65,7 +65,7 @@ extension Raft: Replicated {
     /// single calls.
     ///
     /// Each command has its own outcome. If there is no room for all of them, the last ones are rejected as
-    /// *overloaded*. If leadership is lost, the last ones may be *unknown*.
+    /// *overloaded*. If leadership is lost, the last ones may be *unknown*. No command after a rejected one is applied.
     ///
     /// - Returns: An outcome for each command, in order.
     /// - Throws: `RaftError` if a command cannot be encoded or is too large. Nothing was proposed then.
@@ -97,7 +97,10 @@ extension Raft: Replicated {
             var proposals: [GroupedProposal<Machine.Output>] = []
             await withCheckedContinuation { continuation in
                 let group = ProposalGroup(count: payloads.count) { continuation.resume() }
-                for (payload, version) in payloads {
+                // A command also needs the versions of those before it, so that a refusal leaves no gap (rule C9).
+                var version = 1
+                for (payload, needed) in payloads {
+                    version = max(version, needed)
                     proposals.append(
                         GroupedProposal(payload: payload, version: version, fence: fence, trace: trace, group: group))
                 }

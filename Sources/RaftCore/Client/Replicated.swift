@@ -12,7 +12,8 @@ public protocol Replicated<Machine>: Sendable {
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may yet be applied (rule W1).
     func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output
 
-    /// Proposes several commands, which are applied in this order. Each has its own outcome.
+    /// Proposes several commands, which are applied in this order. Each has its own outcome. No command after a
+    /// rejected one is applied.
     ///
     /// - Returns: an outcome for each command, in order.
     /// - Throws: `RaftError` when nothing was proposed, because one of the commands cannot be encoded for example.
