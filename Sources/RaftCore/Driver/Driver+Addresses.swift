@@ -31,11 +31,28 @@ extension Driver {
 
     func noteDialled(_ id: NodeID, at address: String?) {
         directory.attempts[id] = address.map { .reached($0) } ?? .failed
+        if address == nil { warnIfUndialled(id) } else { directory.nextWarnings[id] = nil }
         planAddressCheck()
+    }
+
+    /// Warns once a minute while this leader drops the commands of a member, because it cannot connect to the member
+    /// (rule N6). The first failures do not count: a node that starts connects to others before it listens.
+    private func warnIfUndialled(_ id: NodeID) {
+        guard !engine.hasReached(id), let slot = engine.membership.slot(of: id) else { return }
+        let due = directory.nextWarnings[id] ?? now + MemberDirectory.shortestPause
+        directory.nextWarnings[id] = due
+        guard engine.role == .leader, now >= due else { return }
+        directory.nextWarnings[id] = now + MemberDirectory.longestPause
+        let addresses = engine.membership.members[slot].addresses.joined(separator: ", ")
+        let message =
+            "node \(id) has connected to this leader, but does not answer at \(addresses), so it cannot forward "
+            + "commands: open that address for this node, or correct it"
+        tracer.warning(.peerUndialled, "\(message)", fields: [.peer(id.rawValue), .address(addresses)])
     }
 
     func noteConnected(_ id: NodeID) {
         directory.connected.insert(id)
+        directory.nextWarnings[id] = nil
         // The member may have started after the last attempt.
         if case .failed = directory.attempts[id] { directory.attempts[id] = nil }
     }

@@ -38,11 +38,7 @@ extension Driver {
             }
             proposals = proposals.dropFirst(count)
         case .rejected(let count, let why):
-            let refused = proposals.prefix(count).filter { !forwards($0, why) }
-            if !refused.isEmpty {
-                let error = error(for: why)
-                for proposal in refused { proposalTally.fail(proposal, error) }
-            }
+            forwardOrFail(proposals.prefix(count), why)
             proposals = proposals.dropFirst(count)
         case .abandon(let index): abandon(after: index)
         case .readReady(let id, let proof):

@@ -80,18 +80,47 @@ struct Forwarding {
 }
 
 extension Driver {
-    /// Takes over a proposal that this node has refused because it does not lead, to forward it. Returns false if the
-    /// proposal must fail instead, because this node would not apply its entry soon (rule W9).
-    func forwards(_ proposal: Proposal, _ why: Rejection) -> Bool {
-        switch why {
-        case .notLeader, .transferring: break
-        default: return false
+    /// Forwards proposals that the engine has refused because this node does not lead, and fails the others. Also fails
+    /// them if this node would not apply their entries soon (rule W9).
+    func forwardOrFail(_ proposals: ArraySlice<Proposal>, _ why: Rejection) {
+        let mayForward =
+            switch why {
+            case .notLeader, .transferring: failure == nil && engine.appliesSoon
+            default: false
+            }
+        // After one refusal all later commands are refused, also smaller ones, so that a batch has no gap.
+        var refusal = mayForward ? leadersRefusal(forTimeouts: 2) : nil
+        var others: [Proposal] = []
+        for proposal in proposals {
+            guard mayForward, proposal.isForwardable else {
+                others.append(proposal)
+                continue
+            }
+            if refusal == nil, !calls.forwarding.add(proposal, of: ownRun, at: now, options) {
+                refusal = Self.overloaded
+            }
+            if let refusal { proposalTally.fail(proposal, refusal) }
         }
-        guard proposal.isForwardable, failure == nil, engine.appliesSoon else { return false }
-        if !calls.forwarding.add(proposal, of: ownRun, at: now, options) {
-            proposalTally.fail(proposal, Self.overloaded)
-        }
-        return true
+        guard !others.isEmpty else { return }
+        let rejection = error(for: why)
+        for proposal in others { proposalTally.fail(proposal, rejection) }
+    }
+
+    /// Returns the error for commands that are not sent, if the leader has refused them for some election timeouts.
+    private func leadersRefusal(forTimeouts count: UInt64) -> RaftError? {
+        guard let obstacle = engine.leadersObstacle(forTimeouts: count), let hint = leaderHint else { return nil }
+        let (code, reason): (RaftError.Code, String) =
+            switch obstacle {
+            case .undialled:
+                (.notLeader, "it cannot connect to this node; open this node's address for it, or ask the leader")
+            case .unheard:
+                (.notLeader, "it gets no messages from this node; check the network, or ask the leader")
+            case .diskFull: (.diskFull, "its disk is full; free space there")
+            case .quorumFull: (.diskFull, "the disks of too many voters are full; free space there")
+            case .halted: (.halted, "its state machine has halted; see its log")
+            }
+        return RaftError(
+            code, "node \(hint.id) leads, but takes no commands from node \(node): \(reason)", leader: hint)
     }
 
     /// The session in which this node forwards commands.
@@ -101,7 +130,7 @@ extension Driver {
     func forwardCommands() {
         endForwardedCalls()
         guard calls.forwarding.calls.count > 0 else { return calls.forwarding.rest() }
-        calls.forwarding.follow(engine.leader, in: engine.term, at: now, options)
+        calls.forwarding.follow(engine.leaderForCommands, in: engine.term, at: now, options)
         while let leader = engine.leader, let message = calls.forwarding.nextMessage(of: ownRun, options) {
             let envelope = Envelope(
                 group: engine.group, from: engine.member, to: leader, message: .forwardedCommands(message))
@@ -116,6 +145,14 @@ extension Driver {
                 calls.forwarding.calls.take(),
                 sent: RaftError(.unknown, "this node was removed from the cluster before it applied the command"),
                 unsent: error(for: .removed))
+        }
+        if let refusal = leadersRefusal(forTimeouts: 2) {
+            // A command that was sent may be in the log already, so it gets more time.
+            let first = engine.leadersObstacle(forTimeouts: 4) == nil ? calls.forwarding.sentThrough + 1 : 0
+            let message = "the command was sent before, and may yet be applied: \(refusal.message)"
+            failForwarded(
+                calls.forwarding.calls.take(from: first), sent: RaftError(.unknown, message, leader: refusal.leader),
+                unsent: refusal)
         }
         var ended = calls.forwarding.calls.take { $0.deadline <= now }
         if !engine.expectsLeader { ended += calls.forwarding.calls.take(from: calls.forwarding.sentThrough + 1) }

@@ -20,6 +20,8 @@ struct MemberDirectory {
     var connected: Set<NodeID> = []
     /// Addresses at which members answer, and that are not recorded yet.
     var found: [NodeID: String] = [:]
+    /// The earliest time for a warning about each member that this node cannot connect to.
+    var nextWarnings: [NodeID: Instant] = [:]
     var isCheckPlanned = false
     /// The delay before the next check of the addresses, in nanoseconds.
     var pause = Self.shortestPause

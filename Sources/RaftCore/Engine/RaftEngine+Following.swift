@@ -46,6 +46,7 @@ extension RaftEngine {
             }
             return
         }
+        times.forwarding.note(heartbeat, at: now, afterSilence: options.electionTimeout.upperBound)
         if isUnreadable(heartbeat.previous) {
             reportDamage(to: sender, stream: heartbeat.stream)
             return

@@ -8,6 +8,25 @@ struct LastForwarded: Hashable, Sendable {
     var index = LogIndex.zero
 }
 
+/// The statement in a leader's heartbeats on whether it appends the commands that this node forwards (rule W9).
+struct ForwardingPermit: Sendable {
+    /// The term of the last heartbeat.
+    private(set) var term = Term.zero
+    private(set) var obstacle: ForwardingObstacle?
+    /// The arrival of the first and of the last heartbeat in a row that named an obstacle.
+    private var first = Instant.origin
+    private var last = Instant.origin
+
+    /// The time for which the leader has named an obstacle, in nanoseconds.
+    var duration: UInt64 { last - first }
+
+    /// - Parameter span: The time without heartbeats after which an obstacle counts as a new one.
+    mutating func note(_ heartbeat: Heartbeat, at now: Instant, afterSilence span: UInt64) {
+        if obstacle == nil || term != heartbeat.term || now - last > span { first = now }
+        (term, obstacle, last) = (heartbeat.term, heartbeat.obstacle, now)
+    }
+}
+
 // Commands that members forward to their leader. The driver of the member sends them, because it has the callers.
 extension RaftEngine {
     /// Whether this node knows a leader, or an election may still be under way. Otherwise other nodes may have a leader
@@ -19,6 +38,29 @@ extension RaftEngine {
         if breaks(.forwardFromAnywhere) { return true }
         return ownSlot != nil && !isWithoutState && canServe && expectsLeader
             && max(commitIndex, times.leaderCommit) - appliedIndex < options.windowEntries
+    }
+
+    /// The leader to which this node may send commands now; nil until a leader has said that it appends them.
+    var leaderForCommands: Member? {
+        role == .leader || times.forwarding.term == term && times.forwarding.obstacle == nil ? leader : nil
+    }
+
+    /// Returns the reason why the leader appends no commands of this node, if it has lasted for some election timeouts.
+    /// A shorter one is usual: a connection is being made, or a leader with a full disk hands over.
+    func leadersObstacle(forTimeouts count: UInt64) -> ForwardingObstacle? {
+        let permit = times.forwarding
+        guard leader != nil, permit.term == term, permit.duration >= count * options.electionTimeout.upperBound
+        else { return nil }
+        return permit.obstacle
+    }
+
+    /// Returns why this leader would drop the commands that a peer forwards; nil if it would append them.
+    func obstacleToForwarding(by slot: Int) -> ForwardingObstacle? {
+        if halt != nil { return .halted }
+        if disksWithoutRoom != nil { return room.isFull ? .diskFull : .quorumFull }
+        if !hasReached(peers[slot].member.id) { return .undialled }
+        guard let heard = peers[slot].times.lastHeard else { return nil }
+        return now - heard > 2 * options.electionTimeout.upperBound ? .unheard : nil
     }
 
     /// Appends commands that a member has forwarded, in the order of their serials (rule W6).

@@ -321,8 +321,8 @@ extension RaftEngine {
         send(
             .heartbeat(
                 Heartbeat(
-                    term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound
-                )),
+                    term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
+                    obstacle: obstacleToForwarding(by: slot))),
             to: peer)
     }
 

@@ -175,6 +175,22 @@ package struct Heartbeat: Hashable, Sendable {
     package var leaderCommit: LogIndex
     /// The confirmation round of ReadIndex (D§6.4), a new one for each confirmation (rule R2).
     package var round: UInt64
+    /// The reason why the leader would drop commands that the peer forwards; nil if it would append them (rule W9).
+    package var obstacle: ForwardingObstacle?
+}
+
+/// The reason why a leader appends no commands that a member forwards. The raw value is the byte in a heartbeat.
+package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
+    /// The leader has not found the member at the member's own address (rule N6).
+    case undialled = 1
+    /// The member's messages do not arrive at the leader.
+    case unheard
+    /// The leader's disk is full (rule D4).
+    case diskFull
+    /// The disks of too many other voters are full (rule D4).
+    case quorumFull
+    /// The leader's state machine has halted (rule C11).
+    case halted
 }
 
 package struct HeartbeatReply: Hashable, Sendable {

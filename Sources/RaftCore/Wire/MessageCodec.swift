@@ -92,6 +92,7 @@ package enum MessageCodec {
             writer.write(message.previous)
             writer.write(message.leaderCommit.rawValue)
             writer.write(message.round)
+            if let obstacle = message.obstacle { writer.write(obstacle.rawValue) }
         case .heartbeatReply(let message):
             begin(6)
             writer.write(message.term.rawValue)
@@ -263,10 +264,14 @@ package enum MessageCodec {
                     outcome: isConflict ? .conflict(hint: id) : .matched(id.index),
                     promise: try reader.readBounded(), lacksRoom: lacksRoom))
         case 5:
-            return .heartbeat(
-                Heartbeat(
-                    term: try readTerm(&reader), stream: try reader.read(), previous: try readID(&reader),
-                    leaderCommit: try readIndex(&reader), round: try reader.read()))
+            var heartbeat = Heartbeat(
+                term: try readTerm(&reader), stream: try reader.read(), previous: try readID(&reader),
+                leaderCommit: try readIndex(&reader), round: try reader.read())
+            if reader.remaining > 0 {
+                heartbeat.obstacle = ForwardingObstacle(rawValue: try reader.read())
+                if heartbeat.obstacle == nil { throw WireError.outOfBounds(reader.offset - 1) }
+            }
+            return .heartbeat(heartbeat)
         case 6:
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()

@@ -19,6 +19,12 @@ extension EventKind {
             "A peer was refused: it is in another cluster, is not a member, or has a former incarnation.")
     }
 
+    @inlinable public static var peerUndialled: EventKind {
+        EventKind(
+            "raft.peer.undialled", id: "3267e3fd7729409bb5a343ffc7c00808", level: .warning, fields: "peer address",
+            "A peer is connected to the leader, which cannot connect to it. The peer cannot forward commands.")
+    }
+
     @inlinable public static var peerSuspect: EventKind {
         EventKind(
             "raft.peer.suspect", id: "db09f68d83ec4ab9b24463cdf950353c", level: .error, fields: "peer index",

@@ -1,5 +1,6 @@
 @testable import RaftCore
 import RaftMembership
+import RaftTracing
 import Testing
 
 /// Rules W6 to W9 on the member that forwards, with queues and time moved by hand. The test takes the leader's part.
@@ -207,6 +208,121 @@ struct ForwardingTests {
         #expect(small.proposals.errors.map(\.code) == [.overloaded])
     }
 
+    @Test("After a command that finds no room, a smaller one of the same batch is refused too (W6, W9)")
+    func noGap() throws {
+        var options = RaftOptions()
+        options.maximumUncommittedBytes = 500
+        let bench = try Self.follower(options: options)
+        for size in [1, 1000, 1] {
+            let proposal = IndexedProposal<Int>(payload: Array(repeating: 7, count: size), mayForward: true) {
+                [outcomes = bench.proposals] result in outcomes.append(result.map { $0.output })
+            }
+            bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
+        }
+        bench.settle()
+        #expect(bench.forwarded().map(\.serials) == [[1]])
+        #expect(bench.proposals.errors.map(\.code) == [.overloaded, .overloaded])
+    }
+
+    @Test(
+        "A command that the leader would drop is not sent, and is refused with the reason (W8, W9)",
+        arguments: ForwardingObstacle.allCases)
+    func leaderWouldDrop(obstacle: ForwardingObstacle) throws {
+        let bench = try Self.follower()
+        bench.hear(obstacle: obstacle)
+        bench.propose(7)
+        bench.settle()
+        for _ in 0..<7 { bench.pass(Self.second / 10, obstacle: obstacle) }
+        // The next one does not wait at all.
+        bench.propose(8)
+        bench.settle()
+        #expect(bench.forwarded().isEmpty)
+        #expect(bench.proposals.errors.map(\.outcome) == [.rejected, .rejected])
+        let error = try #require(bench.proposals.errors.first)
+        let codes: [ForwardingObstacle: RaftError.Code] = [
+            .diskFull: .diskFull, .quorumFull: .diskFull, .halted: .halted,
+        ]
+        #expect(error.code == codes[obstacle, default: .notLeader] && error.leader?.id == 2)
+        #expect(error.message.hasPrefix("node 2 leads, but takes no commands from node 1: "))
+        bench.hear()
+        bench.propose(9)
+        bench.settle()
+        bench.commit(try #require(bench.forwarded().first))
+        #expect(bench.proposals.values == [1])
+    }
+
+    @Test("A command waits for an obstacle that passes, or for the next leader (W9)", arguments: [false, true])
+    func obstaclePasses(hasNewLeader: Bool) throws {
+        let bench = try Self.follower()
+        bench.hear(obstacle: .diskFull)
+        bench.propose(7)
+        bench.pass(Self.second / 10, obstacle: .diskFull)
+        #expect(bench.forwarded().isEmpty)
+        if hasNewLeader { bench.hear(3, term: 3) } else { bench.hear() }
+        #expect(bench.forwarded().map(\.serials) == [[1]] && bench.proposals.results.isEmpty)
+    }
+
+    @Test("A command is not sent before the first heartbeat says that the leader takes it (W9)")
+    func beforeHeartbeat() throws {
+        let bench = try DriverBench(TestEngine.three)
+        bench.append(.empty, commit: 1)
+        bench.propose(7)
+        bench.settle()
+        #expect(bench.engine.leader?.id == 2 && bench.forwarded().isEmpty)
+        bench.hear()
+        #expect(bench.forwarded().map(\.serials) == [[1]])
+    }
+
+    @Test("A command that was sent before the leader's disk was full ends as unknown, with the reason (W8)")
+    func sentBeforeObstacle() throws {
+        let bench = try Self.follower()
+        bench.propose(7)
+        bench.settle()
+        for _ in 0..<14 { bench.pass(Self.second / 10, obstacle: .diskFull) }
+        #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
+        #expect(bench.proposals.errors.first?.message.contains("its disk is full") == true)
+    }
+
+    @Test("A leader's heartbeats say why it would drop the commands of a member (W9)")
+    func heartbeatsNameObstacle() throws {
+        let bench = try DriverBench(TestEngine.three)
+        bench.lead()
+        // Node 2 answers, and node 3 does not.
+        bench.driver.reached(TestEngine.member(2), processRun: .unknown)
+        #expect(try bench.nextObstacles() == [nil, .undialled])
+        bench.driver.reached(TestEngine.member(3), processRun: .unknown)
+        #expect(try bench.nextObstacles() == [nil, nil])
+        for _ in 0..<13 { _ = try bench.nextObstacles() }
+        #expect(try bench.nextObstacles() == [nil, .unheard])
+        bench.storage.isFull = true
+        bench.propose(7)
+        #expect(try bench.nextObstacles() == [.diskFull, .diskFull])
+    }
+
+    @Test("A leader warns of a member that it cannot connect to, but not at once, and not each time (W9, N6)")
+    func warning() throws {
+        let sink = MemorySink()
+        let bench = try DriverBench(TestEngine.three, tracer: RaftTracer(sink: sink, level: .warning))
+        bench.lead()
+        var warnings: [Int] = []
+        for _ in 0..<3 {
+            bench.driver.dialled(3, at: nil)
+            bench.settle()
+            warnings.append(sink.events.count { $0.kind == .peerUndialled })
+            for _ in 0..<21 { _ = try bench.nextObstacles() }
+        }
+        #expect(warnings == [0, 1, 1])
+    }
+
+    @Test("A heartbeat keeps its obstacle on the wire (W9)", arguments: ForwardingObstacle.allCases)
+    func encoded(obstacle: ForwardingObstacle) throws {
+        let heartbeat = Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
+        let envelope = Envelope(
+            group: .first, from: TestEngine.member(2), to: TestEngine.member(1), message: .heartbeat(heartbeat))
+        let bytes = MessageCodec.encode(envelope).head
+        #expect(try bytes.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
+    }
+
     @Test("A leader takes commands only from a member that it has found at the member's own address (C9, N6)")
     func unverifiedSender() throws {
         let bench = try DriverBench(TestEngine.three)
@@ -267,16 +383,29 @@ extension ForwardedCommands {
 
 extension DriverBench {
     /// Hears from the leader of `term`.
-    fileprivate func hear(_ leader: UInt64 = 2, term: Term = 2) {
-        receive(
-            .heartbeat(Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: leader)
+    fileprivate func hear(_ leader: UInt64 = 2, term: Term = 2, obstacle: ForwardingObstacle? = nil) {
+        let heartbeat = Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
+        receive(.heartbeat(heartbeat), from: leader)
         settle()
     }
 
     /// Lets time pass, at the end of which the node hears from its leader.
-    fileprivate func pass(_ nanoseconds: UInt64) {
+    fileprivate func pass(_ nanoseconds: UInt64, obstacle: ForwardingObstacle? = nil) {
         environment.set(environment.now() + nanoseconds)
-        hear()
+        hear(obstacle: obstacle)
+    }
+
+    /// Lets this leader send its next heartbeats, which node 2 answers. Returns their obstacles for nodes 2 and 3.
+    fileprivate func nextObstacles() throws -> [ForwardingObstacle?] {
+        settle()
+        let due = engine.times.heartbeat
+        try #require(engine.role == .leader)
+        for _ in 0..<10 where engine.times.heartbeat == due { ring() }
+        let sent = transport.take().compactMap { message -> Heartbeat? in
+            if case .heartbeat(let heartbeat) = message { heartbeat } else { nil }
+        }
+        answerHeartbeat()
+        return sent.suffix(2).map(\.obstacle)
     }
 
     /// Returns the forwarded commands that were sent since the last call.
