@@ -121,7 +121,7 @@ let package = Package(
         // Unix domain sockets, and what TCP needs, for transport and clients alike.
         .target(
             name: "RaftSockets",
-            dependencies: ["RaftCore", .product(name: "NIOCore", package: "swift-nio")],
+            dependencies: ["RaftCore", "RaftThreads", .product(name: "NIOCore", package: "swift-nio")],
             swiftSettings: settings),
 
         // Certificates, and TLS for TCP connections. Without the trait, it only says that this build has no TLS.

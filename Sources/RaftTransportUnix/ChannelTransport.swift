@@ -1,4 +1,4 @@
-import NIOCore
+package import NIOCore
 package import RaftCore
 package import RaftMembership
 import Synchronization
@@ -137,6 +137,21 @@ package final class ChannelTransport: Transport {
         }
         if !isRunning { completion(.failure(TransportError("this node is not running"))) }
         return true
+    }
+
+    /// A function that adds its handler to an active channel, which a member has opened to an address of this node.
+    package typealias RelayServer = (any Channel, _ member: NodeIdentity, _ address: String) throws -> Void
+
+    /// The event loop of all connections.
+    package var eventLoop: any EventLoop { environment.eventLoop }
+
+    /// Passes on the channels over which other members relay the requests of their clients. Call it on the event loop.
+    package func serveRelays(with server: @escaping RelayServer) { connections.value.relayServer = server }
+
+    /// Opens a channel for relayed requests to a member. Call it on the event loop.
+    /// - Parameter completion: Gets the active channel, on which both ends have proven who they are.
+    package func openRelay(to id: NodeID, completion: @escaping (Result<any Channel, TransportError>) -> Void) {
+        RelayDialer(to: id, peers: connections.value, completion: completion).start()
     }
 
     package func shutdown() async {

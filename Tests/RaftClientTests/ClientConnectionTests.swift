@@ -18,7 +18,7 @@ struct ClientConnectionTests {
         private(set) var results: [(id: Int, result: Result<ClientResponse, RaftError>)] = []
 
         init(_ options: ClientConnectionOptions = ClientConnectionOptions()) throws {
-            let handler = ClientChannelHandler(address: try RaftAddress("unix:@test"), options: options) {
+            let handler = ClientChannelHandler(address: "unix:@test", options: options) {
                 [unowned self] in
                 switch $0 {
                 case .success(let connection): self.connection = connection

@@ -1,6 +1,7 @@
 import NIOCore
 import RaftCore
 import RaftMembership
+import RaftSockets
 import RaftTracing
 import TestHelpers
 import Testing

@@ -1,4 +1,5 @@
 import RaftCore
+import RaftSockets
 import RaftThreads
 import Synchronization
 import Testing

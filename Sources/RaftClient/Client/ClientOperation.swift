@@ -1,15 +1,36 @@
 import NIOCore
 import RaftCore
+import RaftMembership
 
 /// A call on a client, from its first attempt to its result. Use it only on its event loop.
+///
+/// The attempts come in rounds, with pauses between them. A round tries the addresses of the leader that a node has
+/// named, then the other endpoints, and at last asks the nodes that have named a leader to relay the request (rule
+/// W11).
 final class ClientOperation {
     private enum Phase {
         /// Waiting for a connection, or for the end of a pause.
         case waiting
         /// The request was handed to a connection.
-        case sent(ClientConnection, call: UInt64?)
+        case sent(ClientConnection, ClientRoute, call: UInt64?)
         case done
     }
+
+    /// The attempts since the last pause.
+    private struct Round {
+        var tried: [ClientRoute] = []
+        /// The number of routes whose connections are being opened.
+        var connecting = 0
+        /// The addresses of the leader that was named last, and the hello of the node that has named it.
+        var hint: (addresses: [RaftAddress], namedBy: ServerHello)?
+        /// The routes through the nodes that have named a leader.
+        var relays: [ClientRoute] = []
+    }
+
+    /// The longest wait for a connection before the next route is tried beside it.
+    private static let headStart = Duration.milliseconds(300)
+    /// The greatest number of a leader's addresses that are tried.
+    private static let maximumHinted = 4
 
     private let request: ClientRequest
     private let router: ClientRouter
@@ -18,15 +39,18 @@ final class ClientOperation {
     private var phase = Phase.waiting
     private var timers: [Scheduled<Void>] = []
     private var attemptTimer: Scheduled<Void>?
-    /// The number of attempts since the last pause.
-    private var attempts = 0
+    /// The time after which a repeatable request is sent again. It doubles, because the answer may need longer.
+    private var attemptTimeout: Duration
+    private var round = Round()
     private var pause: Duration
-    /// The number of the current attempt. Events of earlier attempts are ignored.
+    /// A number that changes when a request is sent and when a round ends. Events from before that are ignored.
     private var generation = 0
     /// The error of the last attempt.
     private var lastError: RaftError?
     /// The last error from a node that answered. It explains a failure better than nodes that cannot be reached.
     private var noLeader: RaftError?
+    /// The last error on a relayed route. It says more than the hints of the next round.
+    private var relayError: RaftError?
     /// Whether an earlier attempt without an answer may have been applied.
     private var isUnknown = false
     /// The number of nodes that received the request and lost the connection before they answered.
@@ -41,6 +65,7 @@ final class ClientOperation {
         self.timeout = timeout
         self.completion = completion
         pause = router.options.pause
+        attemptTimeout = router.options.attemptTimeout
     }
 
     func start() {
@@ -51,64 +76,114 @@ final class ClientOperation {
 
     // MARK: Attempts
 
-    private func attempt(at address: RaftAddress) {
-        generation += 1
-        attempts += 1
+    /// Connects, and sends the request on the first connection of this round that is open.
+    private func attempt(at route: ClientRoute) {
+        round.tried.append(route)
+        round.connecting += 1
         phase = .waiting
         let generation = generation
-        router.connection(to: address) { [weak self] result in
+        router.connection(to: route) { [weak self] result in
             guard let self, self.generation == generation, case .waiting = phase else { return }
+            round.connecting -= 1
             switch result {
-            case .success(let connection):
-                let machine = connection.server.machine
-                if let expected = router.options.machine, machine != expected {
-                    // Its codec could take a command of the other machine for one of its own.
-                    let message = "this cluster runs '\(machine)', not '\(expected)'"
-                    return finish(.failure(RaftError(.wrongMachine, message)))
-                }
-                send(on: connection)
+            case .success(let connection): connected(connection, route)
             case .failure(let error):
                 // A peer with another protocol will not change, so with a single endpoint another attempt is useless.
                 // So is one with certificates that cannot be used.
-                if error.code == .configuration || error.code == .protocolBroken && router.endpoints.count == 1 {
-                    return finish(.failure(error))
-                }
-                retry(after: error, at: address)
+                let isFinal =
+                    error.code == .configuration || error.code == .protocolBroken && router.endpoints.given.count == 1
+                if isFinal, router.endpoints.contains(route.address) { return finish(.failure(error)) }
+                retry(after: error, at: route)
             }
+        }
+        if self.generation == generation, round.tried.last == route { passOverIfSlow(route) }
+    }
+
+    /// Tries the next route too if `route` has no connection soon. A node that hangs, or an address that drops packets,
+    /// must not use up the time of the call.
+    private func passOverIfSlow(_ route: ClientRoute) {
+        let generation = generation
+        attemptTimer?.cancel()
+        attemptTimer = schedule(in: max(.milliseconds(100), min(Self.headStart, timeout / 8))) { [weak self] in
+            guard let self, self.generation == generation, case .waiting = phase else { return }
+            // The addresses of a host name may become known later.
+            guard let next = nextRoute else { return passOverIfSlow(route) }
+            router.avoid(route)
+            attempt(at: next)
         }
     }
 
-    private func send(on connection: ClientConnection) {
+    /// The best route that this round has not tried.
+    private var nextRoute: ClientRoute? {
+        // Only one node has the snapshot.
+        if case .backupChunk = request.kind { return nil }
+        let direct = ((round.hint?.addresses ?? []) + router.endpoints.inOrder).map { ClientRoute(address: $0) }
+        return (direct + round.relays).first { !round.tried.contains($0) }
+    }
+
+    private func connected(_ connection: ClientConnection, _ route: ClientRoute) {
+        let server = connection.server
+        // An address of the leader may have another meaning on this host, such as a path or `localhost`.
+        if let member = round.hint?.namedBy, !router.endpoints.contains(route.address), !server.mayBePeer(of: member) {
+            let message = "the leader's address \(route.address) leads to another cluster from here"
+            return retry(after: RaftError(.unreachable, message), at: route)
+        }
+        if let expected = router.options.machine, server.machine != expected {
+            // Its codec could take a command of the other machine for one of its own.
+            let message = "this cluster runs '\(server.machine)', not '\(expected)'"
+            return finish(.failure(RaftError(.wrongMachine, message)))
+        }
+        send(on: connection, route)
+    }
+
+    private func send(on connection: ClientConnection, _ route: ClientRoute) {
+        generation += 1
+        round.connecting = 0
+        attemptTimer?.cancel()
         let generation = generation
         // A call that fails at once completes before `call` returns.
-        phase = .sent(connection, call: nil)
+        phase = .sent(connection, route, call: nil)
         let call = connection.call(request) { [weak self] result in
             guard let self, self.generation == generation, case .sent = phase else { return }
+            self.generation += 1
             attemptTimer?.cancel()
             switch result {
             case .success(let response):
-                if request.wantsLeader { router.confirmed(connection.address) }
-                if let offer = response.backup { router.offered(offer.snapshot.id, at: connection.address) }
+                connection.lastSuccess = .now()
+                confirm(route)
+                if let offer = response.backup { router.offered(offer.snapshot.id, at: route) }
                 finish(.success(response))
-            case .failure(let error): failed(error, at: connection.address)
+            case .failure(let error): failed(error, at: route, connection.server)
             }
         }
         guard self.generation == generation, case .sent = phase, let call else { return }
-        phase = .sent(connection, call: call)
-        guard request.isRepeatable, router.options.attemptTimeout < timeout else { return }
-        attemptTimer = schedule(in: router.options.attemptTimeout) { [weak self] in
+        phase = .sent(connection, route, call: call)
+        guard request.isRepeatable, attemptTimeout < timeout else { return }
+        attemptTimer = schedule(in: attemptTimeout) { [weak self] in
             guard let self, self.generation == generation, case .sent = phase else { return }
+            self.generation += 1
             connection.forget(call)
             isUnknown = request.isChange
-            let message = "\(connection.address) did not answer in time"
-            retry(after: RaftError(.timedOut, message, outcome: .unknown), at: connection.address)
+            attemptTimeout *= 2
+            let message = "\(route.address) did not answer in time"
+            retry(after: RaftError(.timedOut, message, outcome: .unknown), at: route)
         }
     }
 
-    private func failed(_ error: RaftError, at address: RaftAddress) {
+    /// Keeps the route for the next calls, if the answer shows that it leads to the leader.
+    private func confirm(_ route: ClientRoute) {
+        switch request.kind {
+        // Other nodes answer these too.
+        case .snapshot, .backupChunk: break
+        default: if request.wantsLeader { router.confirmed(route) }
+        }
+    }
+
+    private func failed(_ error: RaftError, at route: ClientRoute, _ server: ServerHello) {
         if error.outcome == .unknown, request.isChange { isUnknown = true }
         if error.code != .connectionLost {
             noLeader = [.notLeader, .unconfirmed, .halted].contains(error.code) && error.leader == nil ? error : nil
+            if route.isRelayed { relayError = error } else if error.leader == nil { relayError = nil }
         }
         if case .query = request.kind, error.code == .connectionLost, error.outcome == .unknown {
             lostAnswers += 1
@@ -120,42 +195,59 @@ final class ClientOperation {
         }
         switch error.code {
         case .notLeader where router.options.followsLeader, .halted where router.options.followsLeader:
-            if let hint = error.leader, let leader = router.learned(hint), leader != address {
-                lastError = error
-                return attempts <= router.endpoints.count + 1 ? attempt(at: leader) : rest()
-            }
-            router.avoid(address)
             lastError = error
-            // The node does not know a leader. Wait, because an election takes some time.
-            rest()
+            if let leader = error.leader, !route.isRelayed {
+                router.forgetLeader(at: route)
+                follow(leader, namedAt: route, server)
+                return goOn()
+            }
+            router.avoid(route)
+            // If no node knows a leader, wait, because an election takes some time.
+            if round.relays.isEmpty { rest() } else { goOn() }
         case .overloaded, .diskFull:
             // A full disk may be a short problem: leadership moves to a node with room.
             lastError = error
+            confirm(route)
             rest()
         case .unconfirmed, .tooStale:
             // Another node may have applied more.
             guard router.options.followsLeader else { return finish(.failure(error)) }
-            retry(after: error, at: address)
+            if let leader = error.leader, !route.isRelayed { follow(leader, namedAt: route, server) }
+            retry(after: error, at: route)
         case .stopped, .removed, .notFormed, .connectionLost, .unknown, .failed:
             guard error.outcome == .rejected || request.isRepeatable else { return finish(.failure(error)) }
             guard router.options.followsLeader || error.code == .connectionLost else { return finish(.failure(error)) }
-            retry(after: error, at: address)
+            retry(after: error, at: route)
         default:
+            if error.outcome == .committed { confirm(route) }
             finish(.failure(error))
         }
     }
 
-    /// Tries the next endpoint at once. After all endpoints have failed, pauses first.
-    private func retry(after error: RaftError, at address: RaftAddress) {
+    /// Adds the routes to a leader that the node at `route` has named.
+    private func follow(_ leader: LeaderHint, namedAt route: ClientRoute, _ server: ServerHello) {
+        // Nodes that name ever new addresses must not keep a round going.
+        guard round.relays.count < router.endpoints.all.count + 2 else { return }
+        round.hint = (leader.clientAddresses.prefix(Self.maximumHinted).compactMap { try? RaftAddress($0) }, server)
+        round.relays.append(ClientRoute(address: route.address, isRelayed: true))
+    }
+
+    /// Avoids the route of a failed attempt, and tries the next one.
+    private func retry(after error: RaftError, at route: ClientRoute) {
         // A node that renews its certificate ends the connection, and accepts a new one.
         let mayReconnect = error.code == .connectionLost && lastError == nil
         lastError = error
-        router.avoid(address)
+        router.avoid(route)
         // Only this node holds the snapshot, so the caller must begin a new backup.
         if case .backupChunk = request.kind, error.code != .timedOut, !mayReconnect {
             return finish(.failure(RaftError(.connectionLost, error.message)))
         }
-        if attempts < router.endpoints.count { attempt(at: router.target(for: request)) } else { rest() }
+        goOn()
+    }
+
+    /// Tries the next route at once. After all routes have failed, pauses first.
+    private func goOn() {
+        if let next = nextRoute { attempt(at: next) } else if round.connecting == 0 { rest() }
     }
 
     private func rest() {
@@ -166,7 +258,8 @@ final class ClientOperation {
         }
         generation += 1
         phase = .waiting
-        attempts = 0
+        round = Round()
+        attemptTimer?.cancel()
         // The pause is randomised, so that clients that lost the same leader do not all return at once.
         let nanoseconds = pause / .nanoseconds(1)
         let wait = Duration.nanoseconds(Int64(nanoseconds * Double.random(in: 0.5...1)))
@@ -183,11 +276,11 @@ final class ClientOperation {
     private func deadlineReached() {
         let after = "within \(timeout)"
         // The node may hang, so the next call goes to another one.
-        if case .sent(let connection, _) = phase { router.avoid(connection.address) }
+        if case .sent(_, let route, _) = phase { router.avoid(route) }
         if case .sent = phase, request.isChange {
             return giveUp(.timedOut, "no answer \(after)")
         }
-        let error = noLeader ?? lastError
+        let error = noLeader ?? relayError ?? lastError
         let why = error.map { ": \($0.message)" } ?? ""
         let telling: [RaftError.Code] = [
             .notLeader, .overloaded, .diskFull, .halted, .notFormed, .unconfirmed, .tooStale,
@@ -203,7 +296,7 @@ final class ClientOperation {
     func giveUp(_ code: RaftError.Code, _ message: String) {
         if case .done = phase { return }
         var outcome = RaftError.Outcome.rejected
-        if case .sent(let connection, let call) = phase, let call, connection.forget(call), request.isChange {
+        if case .sent(let connection, _, let call) = phase, let call, connection.forget(call), request.isChange {
             outcome = .unknown
         }
         if isUnknown { outcome = .unknown }

@@ -1,8 +1,16 @@
 import NIOCore
 import RaftCore
+import RaftSockets
 import RaftTLS
 
-/// The connections of a client, and the presumed address of the leader. Use it only on its event loop.
+/// The way of a request to a node. Each route has a connection of its own.
+struct ClientRoute: Hashable {
+    var address: RaftAddress
+    /// Whether the node passes the request on to the leader, instead of naming the leader (rule W11).
+    var isRelayed = false
+}
+
+/// The connections of a client, and the presumed route to the leader. Use it only on its event loop.
 final class ClientRouter {
     private enum Link {
         case connecting([(Result<ClientConnection, RaftError>) -> Void])
@@ -11,28 +19,30 @@ final class ClientRouter {
 
     /// The maximum number of connections to leaders that are not among the endpoints.
     private static let maximumLearned = 16
+    private static let searchPauses = TimeAmount.seconds(1)...TimeAmount.seconds(64)
 
-    let endpoints: [RaftAddress]
+    let endpoints: ClientEndpoints
     let options: RaftClientOptions
     let eventLoop: any EventLoop
     /// The certificates for connections over TCP, or why they cannot be used. Nil for clear text.
     private let certificates: Result<Certificates, RaftError>?
-    private var links: [RaftAddress: Link] = [:]
+    private var links: [ClientRoute: Link] = [:]
     private var operations: [UInt64: ClientOperation] = [:]
-    /// The index of the endpoint to ask if no leader is known.
-    private var cursor = 0
-    /// The address of the leader according to the last hint.
-    private(set) var leader: RaftAddress?
+    /// The route on which the leader has answered last.
+    private var leader: ClientRoute?
+    /// The time when a call looks for a direct route again while `leader` is relayed, and the pause after that.
+    private var nextSearch = NIODeadline.distantPast
+    private var searchPause = ClientRouter.searchPauses.lowerBound
     private var isClosed = false
-    /// The addresses of the nodes that hold snapshots offered as backups.
-    private var backups: [SnapshotID: RaftAddress] = [:]
+    /// The routes to the nodes that hold snapshots offered as backups.
+    private var backups: [SnapshotID: ClientRoute] = [:]
     private static let maximumBackups = 16
 
     init(
-        endpoints: [RaftAddress], options: RaftClientOptions, certificates: Result<Certificates, RaftError>? = nil,
-        eventLoop: any EventLoop
+        endpoints: [RaftAddress], options: RaftClientOptions, certificates: Result<Certificates, RaftError>?,
+        resolver: HostResolver, eventLoop: any EventLoop
     ) {
-        self.endpoints = endpoints
+        self.endpoints = ClientEndpoints(endpoints, resolver: resolver, eventLoop: eventLoop)
         self.options = options
         self.certificates = certificates
         self.eventLoop = eventLoop
@@ -64,6 +74,7 @@ final class ClientRouter {
 
     func close() {
         isClosed = true
+        endpoints.close()
         for operation in operations.sorted(by: { $0.key < $1.key }) {
             operation.value.giveUp(.closed, "the client was closed")
         }
@@ -74,82 +85,94 @@ final class ClientRouter {
 
     // MARK: Where to go
 
-    /// Returns the address to which `request` is sent next.
-    func target(for request: ClientRequest) -> RaftAddress {
-        if case .backupChunk(let snapshot, _, _) = request.kind, let address = backups[snapshot] { return address }
-        if options.followsLeader, request.wantsLeader, let leader { return leader }
-        return endpoints[cursor % endpoints.count]
-    }
-
-    /// Makes the next call go to another node than the one at `address`.
-    func avoid(_ address: RaftAddress) {
-        if leader == address { leader = nil }
-        // Of many calls that fail at one endpoint, only the first moves on to the next.
-        if endpoints[cursor % endpoints.count] == address { cursor = (cursor + 1) % endpoints.count }
-    }
-
-    /// Stores a hint about the leader.
-    /// - Returns: The leader's address, or nil if it has none that the client can connect to.
-    func learned(_ hint: LeaderHint) -> RaftAddress? {
-        for text in hint.clientAddresses {
-            guard let address = try? RaftAddress(text) else { continue }
-            leader = address
-            return address
+    /// Returns the route on which `request` is tried first.
+    func target(for request: ClientRequest) -> ClientRoute {
+        if case .backupChunk(let snapshot, _, _) = request.kind, let route = backups[snapshot] { return route }
+        guard options.followsLeader, request.wantsLeader, let leader else {
+            return ClientRoute(address: endpoints.current)
         }
-        return nil
+        guard leader.isRelayed, eventLoop.now >= nextSearch else { return leader }
+        // This call finds out whether the leader can be reached by now. The others go on through the member.
+        planSearch()
+        return ClientRoute(address: leader.address)
     }
 
-    /// Stores the address of the only node that has this snapshot.
-    func offered(_ snapshot: SnapshotID, at address: RaftAddress) {
+    private func planSearch() {
+        nextSearch = eventLoop.now + searchPause
+        searchPause = min(searchPause * 2, Self.searchPauses.upperBound)
+    }
+
+    /// Makes the next call go to another node than the one at the end of `route`.
+    func avoid(_ route: ClientRoute) {
+        forgetLeader(at: route)
+        endpoints.passOver(route.address)
+        endpoints.lookUpNames()
+        // The address may be that of a load balancer, where a new connection leads to another node.
+        if case .open(let connection) = links[route], eventLoop.now - connection.lastSuccess >= .seconds(1) {
+            connection.retire()
+        }
+    }
+
+    /// Forgets the route to the leader if it is this one.
+    func forgetLeader(at route: ClientRoute) {
+        if leader == route { leader = nil }
+    }
+
+    /// Stores the route to the only node that has this snapshot.
+    func offered(_ snapshot: SnapshotID, at route: ClientRoute) {
         if backups.count >= Self.maximumBackups { backups = [:] }
-        backups[snapshot] = address
+        backups[snapshot] = route
     }
 
-    /// Stores the address of a node that answered as the leader.
-    func confirmed(_ address: RaftAddress) {
-        if leader == nil { leader = address }
+    /// Stores the route on which the leader has answered. A direct route replaces a relayed one.
+    func confirmed(_ route: ClientRoute) {
+        guard leader == nil || leader?.isRelayed == true && !route.isRelayed else { return }
+        leader = route
+        searchPause = Self.searchPauses.lowerBound
+        planSearch()
     }
 
     // MARK: Connections
 
-    /// Passes a connection to `address` to the callback. Opens one if needed.
-    func connection(
-        to address: RaftAddress, completion: @escaping (Result<ClientConnection, RaftError>) -> Void
-    ) {
-        switch links[address] {
+    /// Passes the connection of `route` to the callback. Opens one if needed.
+    func connection(to route: ClientRoute, completion: @escaping (Result<ClientConnection, RaftError>) -> Void) {
+        switch links[route] {
         case .open(let connection) where connection.isOpen:
             return completion(.success(connection))
         case .connecting(let waiters):
-            links[address] = .connecting(waiters + [completion])
+            links[route] = .connecting(waiters + [completion])
             return
         default:
             break
         }
         var secured: Certificates?
-        if case .tcp = address.kind {
+        if case .tcp = route.address.kind {
             do { secured = try certificates?.get() } catch { return completion(.failure(error)) }
         }
         closeLearned()
-        links[address] = .connecting([completion])
+        links[route] = .connecting([completion])
+        endpoints.lookUpNames()
+        var connectionOptions = options.connection
+        connectionOptions.allowsRelay = route.isRelayed
         ClientConnection.connect(
-            to: address, on: eventLoop, options: options.connection, certificates: secured
+            to: route.address, on: eventLoop, options: connectionOptions, certificates: secured
         ) { [weak self] result in
-            if let self { return connected(address, result) }
+            if let self { return connected(route, result) }
             if case .success(let connection) = result { connection.close() }
         }
     }
 
-    private func connected(_ address: RaftAddress, _ result: Result<ClientConnection, RaftError>) {
-        guard case .connecting(let waiters) = links[address] else {
+    private func connected(_ route: ClientRoute, _ result: Result<ClientConnection, RaftError>) {
+        guard case .connecting(let waiters) = links[route] else {
             if case .success(let connection) = result { connection.close() }
             return
         }
-        links[address] = nil
+        links[route] = nil
         if case .success(let connection) = result {
-            links[address] = .open(connection)
+            links[route] = .open(connection)
             connection.onEnd = { [weak self, weak connection] _ in
-                guard let self, case .open(let current) = links[address], current === connection else { return }
-                links[address] = nil
+                guard let self, case .open(let current) = links[route], current === connection else { return }
+                links[route] = nil
             }
         }
         for waiter in waiters { waiter(result) }
@@ -158,10 +181,10 @@ final class ClientRouter {
     /// Closes connections to former leaders before a new one is opened. A node that names ever new leaders can then not
     /// make this client collect sockets.
     private func closeLearned() {
-        guard links.count >= endpoints.count + Self.maximumLearned else { return }
-        for (address, link) in links where !endpoints.contains(address) {
+        guard links.count >= 2 * endpoints.all.count + Self.maximumLearned else { return }
+        for (route, link) in links where !endpoints.contains(route.address) {
             guard case .open(let connection) = link, connection.inFlight == 0 else { continue }
-            links[address] = nil
+            links[route] = nil
             connection.close()
         }
     }

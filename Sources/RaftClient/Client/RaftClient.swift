@@ -2,6 +2,7 @@ public import NIOCore
 public import NIOPosix
 public import RaftCore
 public import RaftMembership
+import RaftSockets
 import RaftTLS
 public import RaftTracing
 import Synchronization
@@ -14,6 +15,8 @@ import Synchronization
 /// let total = try await counter.propose(5)
 /// await client.close()
 /// ```
+///
+/// If the client cannot reach the leader, a member relays its calls (rule W11).
 ///
 /// A rejected proposal is tried again until the time-out, and so is a query. If the answer to a proposal is lost, its
 /// outcome is *unknown*, and it is not repeated (rule W1). In a session, which ``machine(_:)`` uses, a proposal is
@@ -33,20 +36,31 @@ public final class RaftClient: Sendable {
     ///
     /// If ``RaftClientOptions/tls`` cannot be used, calls to addresses over TCP fail with *configuration*.
     /// - Parameters:
-    ///   - endpoints: The client addresses of any members. At least one.
+    ///   - endpoints: The client addresses of any members, or of a load balancer. At least one. Each address of a host
+    ///     name is used.
     ///   - tracer: Records a span for each call, as a child of the task's span. Nodes continue the trace.
     ///   - eventLoopGroup: The group whose next event loop serves all connections of this client.
-    public init(
+    public convenience init(
         endpoints: [RaftAddress], options: RaftClientOptions = RaftClientOptions(), tracer: RaftTracer = .silent,
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
     ) {
+        self.init(
+            endpoints: endpoints, options: options, tracer: tracer, eventLoop: eventLoopGroup.next(),
+            resolver: HostResolver())
+    }
+
+    init(
+        endpoints: [RaftAddress], options: RaftClientOptions, tracer: RaftTracer, eventLoop: any EventLoop,
+        resolver: HostResolver
+    ) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
-        eventLoop = eventLoopGroup.next()
+        self.eventLoop = eventLoop
         self.options = options
         self.tracer = tracer
         router = .makeBoxSendingValue(
             ClientRouter(
                 endpoints: endpoints, options: options, certificates: Self.load(options.tls, tracer: tracer),
+                resolver: resolver,
                 eventLoop: eventLoop),
             eventLoop: eventLoop)
     }

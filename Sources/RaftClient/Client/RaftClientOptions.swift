@@ -12,11 +12,12 @@ public struct RaftClientOptions: Hashable, Sendable {
     public var tls: TLSFiles?
     /// The time limit for a call, including all attempts.
     public var timeout: Duration = .seconds(5)
-    /// Whether calls go to the leader. If not, they go to the given endpoints, and fail with *notLeader* there.
+    /// Whether calls go to the leader: directly, or through a member if the client cannot reach it. If not, they go to
+    /// the given endpoints, and fail with *notLeader* there.
     public var followsLeader = true
     /// Whether a call is tried again after all endpoints have failed.
     public var retries = true
-    /// The time after which a query without an answer is sent to another endpoint.
+    /// The time after which a query without an answer is sent to another endpoint. It doubles with each such attempt.
     public var attemptTimeout: Duration = .seconds(1)
     /// The pause between two rounds of attempts. Doubled after each round, up to `maximumPause`.
     public var pause: Duration = .milliseconds(20)

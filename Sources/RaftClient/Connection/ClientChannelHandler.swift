@@ -20,7 +20,8 @@ final class ClientChannelHandler: ChannelInboundHandler {
         let completion: ClientConnection.Completion
     }
 
-    private let address: RaftAddress
+    /// The other end, for messages.
+    private let address: String
     private let options: ClientConnectionOptions
     private var context: ChannelHandlerContext?
     private var deadline: Scheduled<Void>?
@@ -44,12 +45,12 @@ final class ClientChannelHandler: ChannelInboundHandler {
     private var peerMaximumLength = 0
     /// Why TLS failed, also if that was after the hellos.
     private var objection: TransportError?
-    /// Whether the certificates were replaced. The connection then ends after its last call.
+    /// Whether the connection ends after its last call, for example because the certificates were replaced.
     private var isOutdated = false
     var onEnd: ((RaftError) -> Void)?
 
     init(
-        address: RaftAddress, options: ClientConnectionOptions,
+        address: String, options: ClientConnectionOptions,
         connected: @escaping (Result<ClientConnection, RaftError>) -> Void
     ) {
         self.address = address
@@ -136,7 +137,9 @@ final class ClientChannelHandler: ChannelInboundHandler {
             fail(.unreachable, "\(address) accepts connections but does not answer: is it a client address?")
         }
         var buffer = context.channel.allocator.buffer(capacity: 64)
-        let hello = ClientHello(maximumFrameLength: options.maximumFrameBytes, isOperator: options.isOperator)
+        let hello = ClientHello(
+            maximumFrameLength: options.maximumFrameBytes, isOperator: options.isOperator,
+            isDirect: !options.allowsRelay)
         ClientFrameEncoder.append(hello, to: &buffer)
         context.writeAndFlush(NIOAny(buffer), promise: nil)
     }
@@ -171,10 +174,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if context === self.context, case .replaced? = event as? CertificateEvent {
-            isOutdated = true
-            endIfOutdated()
-        }
+        if context === self.context, case .replaced? = event as? CertificateEvent { retire() }
         context.fireUserInboundEventTriggered(event)
     }
 
@@ -219,7 +219,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
             decoder.maximumLength = options.maximumFrameBytes
             peerMaximumLength = hello.maximumFrameLength
             phase = .open
-            connected(.success(ClientConnection(address: address, server: hello, handler: self)))
+            connected(.success(ClientConnection(server: hello, handler: self)))
         case .goodbye(let goodbye):
             let code: RaftError.Code =
                 switch (goodbye.reason, phase) {
@@ -241,9 +241,15 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     // MARK: The end
 
+    /// Ends the connection after its last call.
+    func retire() {
+        isOutdated = true
+        endIfOutdated()
+    }
+
     private func endIfOutdated() {
         guard isOutdated, calls.isEmpty else { return }
-        end(RaftError(.connectionLost, "the connection to \(address) ended, as its certificates were replaced"))
+        end(RaftError(.connectionLost, "the connection to \(address) ended, so that a new one takes its place"))
     }
 
     private func fail(_ code: RaftError.Code, _ message: String) {

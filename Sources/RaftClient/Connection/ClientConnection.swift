@@ -1,5 +1,6 @@
 package import NIOCore
 package import RaftCore
+import RaftMembership
 package import RaftTLS
 
 /// A connection to one node, with callbacks. `RaftClient` is built on it, and load generators use it directly.
@@ -10,13 +11,13 @@ package final class ClientConnection {
     /// A callback for the response. Called once, on the event loop. An error from the node is a failure.
     package typealias Completion = (Result<ClientResponse, RaftError>) -> Void
 
-    package let address: RaftAddress
     /// The node's hello.
     package let server: ServerHello
     private let handler: ClientChannelHandler
+    /// The time of the hello, or of the last call that `RaftClient` has made here with success.
+    var lastSuccess = NIODeadline.now()
 
-    init(address: RaftAddress, server: ServerHello, handler: ClientChannelHandler) {
-        self.address = address
+    init(server: ServerHello, handler: ClientChannelHandler) {
         self.server = server
         self.handler = handler
     }
@@ -33,7 +34,7 @@ package final class ClientConnection {
         completion: @escaping (Result<ClientConnection, RaftError>) -> Void
     ) {
         eventLoop.preconditionInEventLoop()
-        let handler = ClientChannelHandler(address: address, options: options, connected: completion)
+        let handler = ClientChannelHandler(address: "\(address)", options: options, connected: completion)
         let bound = NIOLoopBound(handler, eventLoop: eventLoop)
         let connecting = ClientConnector.connect(
             to: address, eventLoop: eventLoop, timeout: TimeAmount(options.connectTimeout),
@@ -43,6 +44,21 @@ package final class ClientConnection {
         }
         connecting.assumeIsolated().whenFailure { error in
             handler.end(RaftError(.unreachable, "\(address) cannot be reached: \(reason(error))"))
+        }
+    }
+
+    /// Exchanges hellos on a channel that is active already. Call this on its event loop.
+    static func greet(
+        _ node: String, on channel: any Channel, options: ClientConnectionOptions,
+        completion: @escaping (Result<ClientConnection, RaftError>) -> Void
+    ) {
+        let handler = ClientChannelHandler(address: node, options: options, connected: completion)
+        do {
+            try channel.pipeline.syncOperations.addHandler(handler)
+            handler.channelActive(context: try channel.pipeline.syncOperations.context(handler: handler))
+        } catch {
+            channel.close(promise: nil)
+            handler.end(RaftError(.unreachable, "\(node) cannot be reached: \(reason(error))"))
         }
     }
 
@@ -74,9 +90,13 @@ package final class ClientConnection {
     @discardableResult
     package func forget(_ call: UInt64) -> Bool { handler.forget(call) }
 
+    /// Ends the connection after its last call.
+    func retire() { handler.retire() }
+
     /// Ends the connection. Calls without an answer fail with `connectionLost`.
     package func close() {
-        handler.end(RaftError(.closed, "the connection to \(address) was closed by this client", outcome: .unknown))
+        handler.end(
+            RaftError(.closed, "the connection to node \(server.node) was closed by this client", outcome: .unknown))
     }
 
     /// Returns a description of a NIO error in one line.

@@ -16,6 +16,8 @@ public struct ClientConnectionOptions: Hashable, Sendable {
     /// The additional users that may own the other end of a Unix domain socket. This process's user, root, and the
     /// owner of the socket's directory are always allowed (rule N3).
     public var allowedUserIDs: [UInt32] = []
+    /// Whether the node may relay requests to the leader. If not, it answers them with *notLeader*.
+    package var allowsRelay = false
 
     public init() {}
 }

@@ -6,10 +6,14 @@ package struct ClientHello: Hashable, Sendable {
     package var maximumFrameLength: Int
     /// Whether the client may use a connection that is reserved for operators if no other is free.
     package var isOperator: Bool
+    /// Whether the node must answer *notLeader* instead of relaying a request, because the client goes to the leader
+    /// itself.
+    package var isDirect: Bool
 
-    package init(maximumFrameLength: Int, isOperator: Bool = false) {
+    package init(maximumFrameLength: Int, isOperator: Bool = false, isDirect: Bool = false) {
         self.maximumFrameLength = maximumFrameLength
         self.isOperator = isOperator
+        self.isDirect = isDirect
     }
 
     func encode() -> [UInt8] {
@@ -17,7 +21,8 @@ package struct ClientHello: Hashable, Sendable {
         writer.write(ClientProtocol.magic)
         writer.write(ClientProtocol.version)
         writer.write(UInt32(clamping: maximumFrameLength))
-        if isOperator { writer.write(UInt8(1)) }
+        let flags: UInt8 = (isOperator ? 1 : 0) | (isDirect ? 2 : 0)
+        if flags != 0 { writer.write(flags) }
         return writer.bytes
     }
 
@@ -25,7 +30,12 @@ package struct ClientHello: Hashable, Sendable {
     static func decode(_ reader: inout ByteReader) throws -> ClientHello {
         try checkMagic(&reader)
         var hello = ClientHello(maximumFrameLength: Int(try reader.read(UInt32.self)))
-        if reader.remaining > 0 { hello.isOperator = try reader.readBool() }
+        if reader.remaining > 0 {
+            let flags: UInt8 = try reader.read()
+            guard flags < 4 else { throw WireError.outOfBounds(reader.offset - 1) }
+            hello.isOperator = flags & 1 != 0
+            hello.isDirect = flags & 2 != 0
+        }
         guard hello.maximumFrameLength >= ClientProtocol.maximumHandshakeLength else {
             let least = ClientProtocol.maximumHandshakeLength
             throw Goodbye(.format, "a client must accept frames of at least \(least) bytes")

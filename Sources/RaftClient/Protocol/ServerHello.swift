@@ -20,6 +20,11 @@ package struct ServerHello: Hashable, Sendable {
         self.cluster = cluster
     }
 
+    /// Returns whether two nodes may belong to one cluster. A hello can be older than the cluster's identity.
+    func mayBePeer(of other: ServerHello) -> Bool {
+        clusterName == other.clusterName && (cluster == nil || other.cluster == nil || cluster == other.cluster)
+    }
+
     func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
         writer.write(ClientProtocol.magic)

@@ -2,7 +2,7 @@ package import RaftMembership
 package import RaftTracing
 
 // Calls of remote clients, which a daemon passes on. If only the leader may serve a call, another node refuses it and
-// names the leader, and the client goes there itself.
+// names the leader. The client then goes there itself, or the daemon relays the call (rule W11).
 //
 // Their classes are not generic, because the types that a generic class uses are looked up at run time. That would take
 // longer than the rest of the call.

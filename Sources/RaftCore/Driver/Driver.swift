@@ -19,7 +19,7 @@ package final class Driver: @unchecked Sendable {
     package let clusterName: String
     let options: EngineOptions
     let environment: any RuntimeEnvironment
-    let transport: any Transport
+    package let transport: any Transport
     let tracer: RaftTracer
     let pulse: LivenessCounters
     let mailbox: Mailbox

@@ -1,3 +1,4 @@
+import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
@@ -6,7 +7,8 @@ import RaftTracing
 /// A request of a client, until it is answered. This one object holds everything that the answer needs.
 ///
 /// `@unchecked Sendable`: answers come from any thread. Until `ReplyOutbox` has passed them to the event loop of the
-/// connection, they use only constants of the connection and of its hub, which are `Sendable`.
+/// connection, they use only constants of the connection and of its hub, which are `Sendable`. Only the event loop uses
+/// `opener`.
 final class ClientCall: @unchecked Sendable {
     let connection: ClientConnection
     /// The number that the client gave to the request.
@@ -21,12 +23,17 @@ final class ClientCall: @unchecked Sendable {
     private let span: OpenSpan?
     /// The trace context for the work that the request causes; nil if it is not traced.
     let trace: TraceContext?
+    /// The request, if this node may relay it to the leader.
+    private let relayable: ClientRequest?
+    /// The client in whose share the request opens a session.
+    var opener: SessionOpenings.Client?
 
     /// - Parameter bytes: The size of the request's frame.
     init(_ request: ClientRequest, id: UInt64, bytes: Int, on connection: ClientConnection) {
         self.connection = connection
         self.id = id
         self.bytes = bytes
+        relayable = connection.allowsRelay ? request : nil
         places =
             switch request.kind {
             // A report costs the node about a hundred times more than a request for it costs the client.
@@ -55,7 +62,34 @@ final class ClientCall: @unchecked Sendable {
         hub.outbox.send(ClientResponse(response), to: self)
     }
 
-    func answer(_ error: RaftError) { answer(.error(error)) }
+    /// Answers with an error. If the error only says that the leader must be asked, relays the request instead.
+    func answer(_ error: RaftError) {
+        guard relayable != nil, error.outcome == .rejected, let leader = error.leader,
+            [.notLeader, .halted, .unconfirmed].contains(error.code)
+        else { return answer(.error(error)) }
+        connection.hub.outbox.run { [self] in
+            if !relay(to: leader) { answer(.error(error)) }
+        }
+    }
+
+    /// Passes the request on to the leader, and its answer back (rule W11). Call it on the event loop.
+    /// - Returns: false if the request must not be relayed. It is then not answered.
+    func relay(to leader: LeaderHint) -> Bool {
+        let hub = connection.hub
+        guard var request = relayable, let relay = hub.relay, connection.isOpen else { return false }
+        request.trace = trace ?? request.trace
+        hub.tally.relayed()
+        var isAnswered = false
+        let giveUp = relay.send(request, to: leader) { [self] response in
+            isAnswered = true
+            if case .bytes(let bytes) = response { answerIfRoom(bytes) } else { answer(response) }
+        }
+        if let giveUp, !isAnswered {
+            let bound = NIOLoopBound(giveUp, eventLoop: hub.eventLoop)
+            connection.changes[id] = { bound.value() }
+        }
+        return true
+    }
 
     /// Answers with an error, or with the response that `success` makes of a value.
     func answer<Value>(_ result: Result<Value, RaftError>, _ success: (Value) -> ClientResponse.Kind) {

@@ -28,15 +28,15 @@ extension ClientConnection {
                 call.answer($0) { .output($0.output, $0.index) }
             }
         case .openSession:
-            guard hub.openings.begin(client, limit: hub.limits.maximumSessions) else {
-                let message = "this client has \(hub.limits.maximumSessions) client sessions in use"
-                return call.answer(RaftError(.overloaded, "\(message): close some, or use them for more commands"))
+            // A member that relays requests limits the sessions of each of its clients itself.
+            if !isFromMember {
+                guard hub.openings.begin(client, limit: hub.limits.maximumSessions) else {
+                    let message = "this client has \(hub.limits.maximumSessions) client sessions in use"
+                    return call.answer(RaftError(.overloaded, "\(message): close some, or use them for more commands"))
+                }
+                call.opener = client
             }
-            hub.service.openSession(trace: call.trace) { [client] result in
-                let opened = try? result.get()
-                call.connection.hub.outbox.run { call.connection.hub.openings.end(opened, of: client) }
-                call.answer(result) { .session($0) }
-            }
+            hub.service.openSession(trace: call.trace) { call.answer($0) { .session($0) } }
         case .proposeInSession(let command, let position):
             hub.openings.use(position.session)
             hub.service.propose(command, as: position, trace: call.trace) {
@@ -76,6 +76,7 @@ extension ClientConnection {
             }
             hub.service.backup(isStale: consistency == .stale) { call.answer($0) { .backup($0) } }
         case .backupChunk(let snapshot, let offset, let count):
+            if let holder = hub.relay?.holder(of: snapshot), call.relay(to: LeaderHint(id: holder)) { return }
             hub.service.backupChunk(
                 of: snapshot, at: offset, count: Int(count), hasRoom: { call.connection.unread.hasRoom }
             ) {

@@ -26,7 +26,10 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         case ended
     }
 
-    let address: RaftAddress
+    /// The address to which the client has connected.
+    let address: String
+    /// Whether the client is another member, which relays the requests of its own clients (rule W11).
+    let isFromMember: Bool
     let hub: ClientConnections
     private var context: ChannelHandlerContext?
 
@@ -41,7 +44,10 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private var takenIn = 0
     /// The number of places that unanswered requests use.
     @exclusivity(unchecked) var inFlight = 0
-    /// The owner of the client's certificate. Nil without TLS, and until the certificate is verified.
+    /// Whether requests that need the leader are relayed to it.
+    @exclusivity(unchecked) private(set) var allowsRelay = false
+    /// The owner of the client's certificate, or the member that relays. Nil for a client without TLS, and until the
+    /// certificate is verified.
     @exclusivity(unchecked) private(set) var owner: CertifiedIdentity?
     /// Closures that abandon the unanswered membership changes, by request.
     @exclusivity(unchecked) var changes: [UInt64: @Sendable () -> Void] = [:]
@@ -59,9 +65,12 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     /// The greatest frame length that this client accepts.
     private var peerMaximumLength = ClientProtocol.maximumHandshakeLength
 
-    init(hub: ClientConnections, address: RaftAddress) {
+    /// - Parameter member: The member that relays requests over this connection; nil for a client.
+    init(hub: ClientConnections, address: String, member: CertifiedIdentity? = nil) {
         self.hub = hub
         self.address = address
+        isFromMember = member != nil
+        owner = member
         unread = UnreadAnswers(limit: hub.limits.pausingUnsentBytes, all: hub.unread)
     }
 
@@ -129,6 +138,9 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         }
     }
 
+    /// Whether the client can get answers.
+    var isOpen: Bool { phase == .open }
+
     var isReading: Bool { !isPaused }
 
     func giveUpFrame(_ reason: String) { refuse(Goodbye(.overloaded, reason)) }
@@ -168,6 +180,8 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         deadline = nil
         phase = .answering
         peerMaximumLength = hello.maximumFrameLength
+        // A request is relayed once, so that it cannot go round while members disagree about the leader.
+        allowsRelay = !hello.isDirect && !isFromMember
         decoder.maximumLength = hub.limits.maximumFrameBytes
         let bound = NIOLoopBound(self, eventLoop: hub.eventLoop)
         hub.service.status { [outbox = hub.outbox] status in outbox.run { bound.value.open(status) } }
@@ -199,7 +213,9 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         case .output(let bytes, _):
             size = bytes.count
             unread.add(size)
-        default: size = 0
+        default:
+            size = 0
+            if let opener = call.opener { hub.openings.end(response.session, of: opener) }
         }
         guard case .open = phase else { return unread.remove(size) }
         takenIn += size

@@ -1,6 +1,7 @@
 import NIOCore
 import RaftClient
 import RaftCore
+import RaftMembership
 import RaftTLS
 import RaftTracing
 import RaftTransportUnix
@@ -25,6 +26,8 @@ final class ClientConnections {
     /// The bytes of all unanswered requests.
     @exclusivity(unchecked) var requestBytes = 0
 
+    /// The connections to the leader. Nil if the transport cannot relay requests.
+    var relay: RequestRelay?
     var openings = SessionOpenings()
     /// The trace levels before clients changed them, and the timer that restores them.
     var formerLevels: (levels: [(module: String, level: TraceLevel)], end: Scheduled<Void>)?
@@ -67,7 +70,18 @@ final class ClientConnections {
         guard sessions.count < limits.effectiveSockets else {
             throw TransportError("there are already \(sessions.count) client connections")
         }
-        let session = ClientConnection(hub: self, address: address)
+        try add(ClientConnection(hub: self, address: "\(address)"), to: channel)
+    }
+
+    /// Handles an active channel over which another member relays requests. The transport limits their number.
+    func acceptedRelay(_ channel: any Channel, of member: NodeIdentity, at address: String) throws {
+        let owner = CertifiedIdentity.member(member.member.id, cluster: member.clusterName)
+        let session = ClientConnection(hub: self, address: address, member: owner)
+        try add(session, to: channel)
+        session.channelActive(context: try channel.pipeline.syncOperations.context(handler: session))
+    }
+
+    private func add(_ session: ClientConnection, to channel: any Channel) throws {
         sessions[ObjectIdentifier(session)] = session
         tally.connected()
         do {
@@ -81,6 +95,7 @@ final class ClientConnections {
     /// Gives a place to a client that sent its hello.
     /// - Throws: `Goodbye` if the limit of connections is reached.
     func admit(_ session: ClientConnection, _ hello: ClientHello) throws(Goodbye) {
+        if session.isFromMember { return }
         let isOperator = hello.isOperator && (session.owner?.role ?? .operate) == .operate
         if clients.count < limits.maximumConnections {
             clients.insert(ObjectIdentifier(session))
@@ -92,15 +107,15 @@ final class ClientConnections {
     }
 
     func greeted(_ session: ClientConnection) {
-        tracer.debug(.clientConnected, "a client connected", fields: [.address("\(session.address)")])
+        tracer.debug(.clientConnected, "a client connected", fields: [.address(session.address)])
     }
 
-    func refused(_ reason: String, at address: RaftAddress) {
+    func refused(_ reason: String, at address: String) {
         tally.turnedAway()
         guard let untold = refusals.next() else { return }
         tracer.event(
             .clientRefused, "a client was refused: \(reason)",
-            fields: [.address("\(address)"), .reason(reason)] + (untold > 0 ? [.count(untold)] : []))
+            fields: [.address(address), .reason(reason)] + (untold > 0 ? [.count(untold)] : []))
     }
 
     func ended(_ session: ClientConnection) {
@@ -157,6 +172,8 @@ final class ClientConnections {
         drainDeadline?.cancel()
         drainDeadline = nil
         guard let drained, sessions.isEmpty else { return }
+        relay?.close()
+        relay = nil
         outbox.close()
         // A promise can be completed only once.
         drained.succeed()

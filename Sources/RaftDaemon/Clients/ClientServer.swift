@@ -1,4 +1,5 @@
 package import NIOCore
+import RaftClient
 package import RaftCore
 import RaftMembership
 package import RaftTLS
@@ -9,12 +10,14 @@ import Synchronization
 /// Serves clients over the client protocol (see `ClientProtocol.md`). It runs on the driver's event loop, so that a
 /// request does not change threads.
 package final class ClientServer: Sendable {
-    private let eventLoop: any EventLoop
+    let eventLoop: any EventLoop
     private let limits: ClientLimits
     private let certificates: Certificates?
     private let tracer: RaftTracer
-    private let hub: NIOLoopBoundBox<ClientConnections>
+    let hub: NIOLoopBoundBox<ClientConnections>
     private let listeners = Mutex<[ListeningSocket]>([])
+    /// The first shutdown. Later ones only wait for it, because the event loop may have ended by then.
+    private let stopping = Mutex<Task<Void, Never>?>(nil)
 
     /// Creates a server that does not listen yet.
     /// - Parameters:
@@ -83,7 +86,7 @@ package final class ClientServer: Sendable {
                 options.inheritedDescriptor = inherited[address]
                 let listener = try await SocketListener.listen(
                     on: address, eventLoop: eventLoop, options: options,
-                    refused: { [hub] reason in hub.value.refused(reason, at: address) },
+                    refused: { [hub] reason in hub.value.refused(reason, at: "\(address)") },
                     initializer: { [hub] channel in
                         channel.eventLoop.makeCompletedFuture { try hub.value.accepted(channel, at: address) }
                     })
@@ -98,6 +101,26 @@ package final class ClientServer: Sendable {
             throw error
         }
         return bound
+    }
+
+    /// Relays requests to the leader over `transport`, and serves those that other members relay (rule W11).
+    /// - Parameter electionTimeout: The longest election timeout.
+    func relay(over transport: ChannelTransport, electionTimeout: Duration) {
+        // A transport of a plugin may have an event loop of its own.
+        guard transport.eventLoop === eventLoop else { return }
+        eventLoop.execute { [hub, eventLoop] in
+            let hub = hub.value
+            transport.serveRelays { channel, member, address in
+                try hub.acceptedRelay(channel, of: member, at: address)
+            }
+            hub.relay = RequestRelay(
+                eventLoop: eventLoop, electionTimeout: electionTimeout,
+                dial: { node, completion in transport.openRelay(to: node, completion: completion) },
+                findLeader: { [service = hub.service, outbox = hub.outbox] completion in
+                    let bound = NIOLoopBound(completion, eventLoop: eventLoop)
+                    service.status { status in outbox.run { bound.value(status.leader?.id) } }
+                })
+        }
     }
 
     /// Changes the number of clients that may be connected, and how long a shutdown waits for answers. Connected
@@ -115,6 +138,15 @@ package final class ClientServer: Sendable {
     /// Stops accepting connections, answers pending requests, refuses new ones, and closes all connections after
     /// `ClientLimits.drainTimeout` at the latest. Call it before the node shuts down. Further calls have no effect.
     package func shutdown() async {
+        let task = stopping.withLock { stopping -> Task<Void, Never> in
+            let task = stopping ?? Task { await self.drain() }
+            stopping = task
+            return task
+        }
+        await task.value
+    }
+
+    private func drain() async {
         await stopListening()
         // An event loop that was shut down has no connections.
         try? await eventLoop.flatSubmit { [hub] in hub.value.drain() }.get()

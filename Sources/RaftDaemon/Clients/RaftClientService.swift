@@ -137,7 +137,7 @@ struct RaftClientService: ClientService {
             }
             guard !snapshot.isWithoutBody else {
                 let message = "node \(raft.driver.node) is a witness and has no state to back up: ask another node"
-                return completion(.failure(RaftError(.unconfirmed, message)))
+                return raft.status { completion(.failure(RaftError(.unconfirmed, message, leader: $0.leader))) }
             }
             bodies.open(snapshot.id) { opened in
                 switch opened {

@@ -22,6 +22,7 @@ package final class ClientTally: Sendable {
     private let open = Atomic<Int>(0)
     private let accepted = Atomic<UInt64>(0)
     private let refused = Atomic<UInt64>(0)
+    private let relays = Atomic<UInt64>(0)
 
     package init() {
         let count = Self.requests.count * Self.outcomes.count
@@ -42,6 +43,8 @@ package final class ClientTally: Sendable {
     func disconnected() { open.wrappingSubtract(1, ordering: .relaxed) }
 
     func turnedAway() { refused.wrappingAdd(1, ordering: .relaxed) }
+
+    func relayed() { relays.wrappingAdd(1, ordering: .relaxed) }
 
     /// Counts an answer.
     /// - Parameter number: The request's number, from `number(of:)`.
@@ -86,6 +89,7 @@ package final class ClientTally: Sendable {
         report.add(.clientConnections, UInt64(max(0, open.load(ordering: .relaxed))))
         report.add(.clientConnectionsAccepted, accepted.load(ordering: .relaxed))
         report.add(.clientConnectionsRefused, refused.load(ordering: .relaxed))
+        report.add(.clientRequestsRelayed, relays.load(ordering: .relaxed))
         for (number, request) in Self.requests.enumerated() {
             for (position, outcome) in Self.outcomes.enumerated() {
                 let count = answers[number * Self.outcomes.count + position].value.load(ordering: .relaxed)

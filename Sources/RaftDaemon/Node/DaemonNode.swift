@@ -145,18 +145,23 @@ package final class DaemonNode: Service {
     private static func serveClients(
         of raft: Raft<AnyStateMachine>, machine: MachineModule, metrics: NodeMetrics, context: ModuleContext,
         inherited: [RaftAddress: Int32], threads: NodeThreads
-    ) async throws -> ClientServer? {
+    ) async throws -> ClientServer {
+        // A node without an address for clients needs the server too: other members relay requests to it.
         let configuration = context.configuration
-        guard !configuration.clientsListen.isEmpty else { return nil }
         var limits = ClientLimits(maximumCommandBytes: configuration.raft.maximumCommandBytes)
         limits.allowInsecureTCP = configuration.clientsAllowInsecureTCP
         limits.maximumSockets = DescriptorBudget(for: configuration).clientSockets
-        limits.maximumConnections = maximumClients(configuration, tracer: context.tracer)
+        if !configuration.clientsListen.isEmpty {
+            limits.maximumConnections = maximumClients(configuration, tracer: context.tracer)
+        }
         limits.maximumSessions = max(1, configuration.raft.maximumSessions / 4)
         limits.drainTimeout = .nanoseconds(Int64(configuration.clientsDrain))
         let clients = ClientServer(
             raft: raft, eventLoop: threads.environment.eventLoop, tracer: context.tracer.scoped(to: "clients"),
             limits: limits, certificates: context.certificates, machine: machine, metrics: metrics)
+        if let transport = raft.driver.transport as? ChannelTransport {
+            clients.relay(over: transport, electionTimeout: configuration.raft.electionTimeout.upperBound)
+        }
         do {
             try await clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited)

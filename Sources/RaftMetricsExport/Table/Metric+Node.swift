@@ -14,6 +14,9 @@ extension Metric {
     package static let clientRequests = Metric(
         "raft_client_requests_total", .counter, in: "requests", labels: ["request", "outcome"], from: .node,
         meaning: "Answered client requests, by outcome: done, rejected, unknown, or refused by the state machine")
+    package static let clientRequestsRelayed = Metric(
+        "raft_client_requests_relayed_total", .counter, in: "requests", from: .node,
+        meaning: "Client requests that this node did not serve itself, but relayed to the leader")
     package static let traceRecordsDropped = Metric(
         "raft_trace_records_dropped_total", .counter, in: "records", from: .node,
         meaning: "Trace records that the sink has dropped, if it counts them")

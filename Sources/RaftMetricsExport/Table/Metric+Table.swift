@@ -12,7 +12,7 @@ extension Metric {
         snapshotsTaken, snapshotsFailed, snapshotsInstalled, snapshotsDelivered, snapshotSent, snapshotReceived,
         inboxDropped, transportSent, transportReceived, transportDropped, transportWrites, transportSentBytes,
         transportReceivedBytes, transportConnections,
-        clientConnections, clientConnectionsAccepted, clientConnectionsRefused, clientRequests,
+        clientConnections, clientConnectionsAccepted, clientConnectionsRefused, clientRequests, clientRequestsRelayed,
         traceRecordsDropped, certificateExpiry,
     ]
 

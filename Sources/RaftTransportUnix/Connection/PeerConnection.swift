@@ -4,7 +4,7 @@ import RaftMembership
 import RaftTLS
 
 /// One connection to another member: greeting, frames in, frames out. Used on its event loop.
-final class PeerConnection: ChannelInboundHandler, FrameConnection {
+final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, FrameConnection {
     typealias InboundIn = ByteBuffer
 
     enum Origin {
@@ -198,6 +198,7 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
     private func received(_ kind: FrameKind, _ body: UnsafeRawBufferPointer) throws {
         switch (phase, kind) {
         case (.greeting, .hello): try receivedHello(body)
+        case (.greeting, .relay) where !isOutgoing: try receivedHello(body, isForRelay: true)
         case (.greeting, .refusal):
             guard isOutgoing else { throw FrameError.unexpected(kind) }
             let refusal = try Refusal.decode(body)
@@ -234,7 +235,7 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
         return number
     }
 
-    private func receivedHello(_ body: UnsafeRawBufferPointer) throws {
+    private func receivedHello(_ body: UnsafeRawBufferPointer, isForRelay: Bool = false) throws {
         let remote: Hello
         do {
             remote = try Hello.decode(body)
@@ -255,6 +256,7 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
             // A greeting that expects node 0 asks who is here. The refusal is the answer, and not worth a report.
             return refuse(refusal, isReported: remote.expected != 0)
         }
+        if isForRelay { return try serveRelay(of: remote) }
         deadline?.cancel()
         deadline = nil
         isShared = peers.sharesCluster(with: remote)
@@ -265,6 +267,18 @@ final class PeerConnection: ChannelInboundHandler, FrameConnection {
         hello = remote
         provenID = id
         peers.greeted(self, remote)
+    }
+
+    /// Answers the greeting, and leaves the channel to the node's server for clients.
+    private func serveRelay(of remote: Hello) throws {
+        guard peers.sharesCluster(with: remote), let server = peers.relayServer else {
+            return refuse(Refusal(.noRelay, "its requests are not served here"), isReported: false)
+        }
+        greet(remote.identity.member.id)
+        guard !isDeaf, let context else { return }
+        try server(context.channel, remote.identity, address)
+        ended()
+        context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }
 
     private func greet(_ node: NodeID) {

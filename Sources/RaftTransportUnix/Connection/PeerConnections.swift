@@ -36,6 +36,8 @@ final class PeerConnections {
     /// The connections that have something to write since the last flush.
     private var dirty: [PeerConnection] = []
     private var isShutDown = false
+    /// Takes the channels over which other members relay requests. Nil if this node serves no clients.
+    var relayServer: ChannelTransport.RelayServer?
     private var probes: [ObjectIdentifier: AddressProbe] = [:]
     #if TestBuild
         /// Envelopes that should have been dropped, for the switch that breaks rule N4.
@@ -147,6 +149,9 @@ final class PeerConnections {
 
     func ended(_ probe: AddressProbe) { probes[ObjectIdentifier(probe)] = nil }
 
+    /// Returns the address at which this node is connected to another one; nil if it has made no connection to it.
+    func dialledAddress(of id: NodeID) -> String? { routes[id]?.last { $0.isOutgoing }?.address }
+
     func send(_ envelope: Envelope) {
         guard let connection = route(to: envelope.to), connection.send(envelope) else {
             #if TestBuild
@@ -183,6 +188,7 @@ final class PeerConnections {
     func shutdown() -> EventLoopFuture<Void> {
         isShutDown = true
         receiver = nil
+        relayServer = nil
         identity = nil
         let closed = connections.values.compactMap(\.closeFuture)
         for connector in connectors.values { connector.stop() }

@@ -18,4 +18,6 @@ struct FrameKind: RawRepresentable, Hashable, Sendable {
     static let checkpoint = FrameKind(rawValue: 7)
     /// The answer to a checkpoint, with its number.
     static let receipt = FrameKind(rawValue: 8)
+    /// `Hello`, as the first frame of a connection over which a member relays the requests of its clients.
+    static let relay = FrameKind(rawValue: 16)
 }

@@ -21,6 +21,8 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         static let otherRun = Code(rawValue: 9)
         /// The other end has the certificate of another node.
         static let certificate = Code(rawValue: 10)
+        /// The node does not serve relayed requests of the other end.
+        static let noRelay = Code(rawValue: 16)
     }
 
     var code: Code

@@ -4,7 +4,7 @@ import RaftMembership
 
 /// Finds the membership that a change is based on if the caller did not name it: the present one.
 enum Expectation {
-    /// Returns the position of the leader's membership in the log, or nil if the leader does not report it.
+    /// Returns the position of the present membership in the log, or nil if the node does not report it.
     /// - Throws: `Failure` if no leader is found in time. Nothing was changed then.
     static func present(_ global: GlobalOptions) async throws -> LogID? {
         let endpoints = try global.endpoints()
@@ -17,7 +17,10 @@ enum Expectation {
             let report = try await Survey(global).persistentReport(
                 on: asked, timeout: left, findsLeader: !global.noFollow)
             // With --no-follow, the named node is asked in any case. If it does not lead, its answer says so.
-            if let status = report.leader ?? (global.noFollow ? report.answers.first : nil) {
+            // If the leader cannot be reached, a member relays the change. The leader refuses it if that member was
+            // behind.
+            let members = report.answers.filter { $0.leader != nil || global.noFollow }
+            if let status = report.leader ?? members.max(by: { $0.membershipID.index < $1.membershipID.index }) {
                 return status.membership.isEmpty ? nil : status.membershipID
             }
             let pause = Duration.milliseconds(100)

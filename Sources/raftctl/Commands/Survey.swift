@@ -1,5 +1,6 @@
 import RaftClient
 import RaftCore
+import RaftMembership
 import RaftTracing
 
 /// Asks several nodes for their status at once.
@@ -49,14 +50,17 @@ struct Survey {
 
     private func missingLeader(_ report: StatusReport, timeout: Duration) async -> StatusReport.Row? {
         guard report.leader == nil, timeout > .zero,
-            let hint = report.answers.filter({ $0.leader != nil }).max(by: { $0.term < $1.term })?.leader
+            let member = report.answers.filter({ $0.leader != nil }).max(by: { $0.term < $1.term }),
+            let hint = member.leader
         else { return nil }
         for text in hint.clientAddresses {
             guard let address = try? RaftAddress(text), !report.rows.contains(where: { $0.address == address }) else {
                 continue
             }
             let result = await ask(address, timeout)
-            if case .success = result { return StatusReport.Row(address: address, result: result) }
+            // From this host, the address may lead to a node of another cluster.
+            guard case .success(let status) = result, status.cluster == member.cluster else { continue }
+            return StatusReport.Row(address: address, result: result)
         }
         return nil
     }

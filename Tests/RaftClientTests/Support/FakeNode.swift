@@ -40,23 +40,39 @@ final class FakeNode: Sendable {
     /// Starts a node.
     /// - Parameters:
     ///   - machine: The name of its machine.
+    ///   - relayed: The answer on connections that allow the node to relay; nil for that of `behaviour`.
     ///   - behaviour: Gets each request and the number of earlier ones.
     static func start(
-        at address: RaftAddress? = nil, machine: String = "keyvalue",
+        at address: RaftAddress? = nil, machine: String = "keyvalue", cluster: String = "demo", relayed: Action? = nil,
         _ behaviour: @escaping @Sendable (ClientRequest, Int) -> Action
     ) async throws -> FakeNode {
         let address = if let address { address } else { try freeAddress() }
         let log = RequestLog()
+        let hello = ServerHello(
+            maximumFrameLength: 1 << 22, clusterName: cluster, machine: machine, node: 1, cluster: nil)
+        var options = SocketListener.Options()
+        options.allowInsecureTCP = true
         let listener = try await SocketListener.listen(
-            on: address, eventLoop: MultiThreadedEventLoopGroup.singleton.next(), options: SocketListener.Options(),
+            on: address, eventLoop: MultiThreadedEventLoopGroup.singleton.next(), options: options,
             refused: { _ in },
             initializer: { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(
-                        FakeNodeHandler(log: log, machine: machine, behaviour: behaviour))
+                        FakeNodeHandler(log: log, hello: hello, relayed: relayed, behaviour: behaviour))
                 }
             })
         return FakeNode(address: address, listener: listener, log: log)
+    }
+
+    /// Starts a listener that accepts connections and never says hello, like a node that hangs.
+    static func hanging(at address: RaftAddress? = nil) async throws -> FakeNode {
+        let address = if let address { address } else { try freeAddress() }
+        var options = SocketListener.Options()
+        options.allowInsecureTCP = true
+        let listener = try await SocketListener.listen(
+            on: address, eventLoop: MultiThreadedEventLoopGroup.singleton.next(), options: options,
+            refused: { _ in }, initializer: { $0.eventLoop.makeSucceededVoidFuture() })
+        return FakeNode(address: address, listener: listener, log: RequestLog())
     }
 
     /// All requests until now.
@@ -89,15 +105,18 @@ private final class FakeNodeHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private let log: RequestLog
-    private let machine: String
+    private let hello: ServerHello
+    private var relayed: FakeNode.Action?
     private let behaviour: @Sendable (ClientRequest, Int) -> FakeNode.Action
     private var decoder = ClientFrameDecoder()
 
     init(
-        log: RequestLog, machine: String, behaviour: @escaping @Sendable (ClientRequest, Int) -> FakeNode.Action
+        log: RequestLog, hello: ServerHello, relayed: FakeNode.Action?,
+        behaviour: @escaping @Sendable (ClientRequest, Int) -> FakeNode.Action
     ) {
         self.log = log
-        self.machine = machine
+        self.hello = hello
+        self.relayed = relayed
         self.behaviour = behaviour
     }
 
@@ -118,17 +137,15 @@ private final class FakeNodeHandler: ChannelInboundHandler {
         while let message = try? decoder.nextFromClient() {
             var buffer = ByteBuffer()
             switch message {
-            case .hello:
-                ClientFrameEncoder.append(
-                    ServerHello(
-                        maximumFrameLength: 1 << 22, clusterName: "demo", machine: machine, node: 1, cluster: nil),
-                    to: &buffer)
+            case .hello(let client):
+                if client.isDirect { relayed = nil }
+                ClientFrameEncoder.append(hello, to: &buffer)
             case .request(let id, let request):
                 let before = log.requests.withLock { requests in
                     defer { requests.append(request) }
                     return requests.count
                 }
-                switch behaviour(request, before) {
+                switch relayed ?? behaviour(request, before) {
                 case .answer(let response): ClientFrameEncoder.append(response, id: id, to: &buffer)
                 case .silence: break
                 case .hangUp: return context.close(promise: nil)

@@ -1,6 +1,6 @@
 import Glibc
-import NIOCore
-import RaftCore
+package import NIOCore
+package import RaftCore
 import RaftThreads
 import Synchronization
 
@@ -8,9 +8,9 @@ import Synchronization
 /// names can wait.
 ///
 /// NIO's own look-up gives a late answer to an event loop that may have ended by then.
-final class HostResolver: Sendable {
+package final class HostResolver: Sendable {
     /// Returns at least one address of a host, with this port. May block.
-    typealias LookUp = @Sendable (_ host: String, _ port: UInt16) throws(TransportError) -> [SocketAddress]
+    package typealias LookUp = @Sendable (_ host: String, _ port: UInt16) throws(TransportError) -> [SocketAddress]
 
     private static let maximumWaiting = 64
 
@@ -23,11 +23,11 @@ final class HostResolver: Sendable {
     private let state = Mutex(State())
     private let lookUp: LookUp
 
-    init(_ lookUp: @escaping LookUp = HostResolver.systemLookUp) { self.lookUp = lookUp }
+    package init(_ lookUp: @escaping LookUp = HostResolver.systemLookUp) { self.lookUp = lookUp }
 
     /// Calls `done` with at least one address, or with the error: on the resolver's thread, or at once if too many
     /// names wait.
-    func resolve(
+    package func resolve(
         _ host: String, port: UInt16, done: @escaping @Sendable (Result<[SocketAddress], TransportError>) -> Void
     ) {
         let worker = state.withLock { state -> WorkerThread? in
@@ -47,7 +47,7 @@ final class HostResolver: Sendable {
         }
     }
 
-    static func systemLookUp(_ host: String, port: UInt16) throws(TransportError) -> [SocketAddress] {
+    package static func systemLookUp(_ host: String, port: UInt16) throws(TransportError) -> [SocketAddress] {
         var hints = addrinfo()
         hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?

@@ -1,0 +1,239 @@
+package import NIOCore
+package import RaftCore
+package import RaftMembership
+
+/// The connections over which a member passes requests of its clients on to the leader (rule W11). Use it only on its
+/// event loop.
+///
+/// A request is sent once and unchanged. Only the client repeats it, because only the client knows its other attempts.
+package final class RequestRelay {
+    /// A function that opens an active channel to a member, and calls back on the event loop.
+    package typealias Dial = (NodeID, @escaping (Result<any Channel, TransportError>) -> Void) -> Void
+    /// A function that calls back on the event loop with the leader that this node knows.
+    package typealias FindLeader = (@escaping (NodeID?) -> Void) -> Void
+
+    /// The requests that share a connection.
+    private enum Lane: Hashable {
+        case common
+        /// The chunks of a backup are large, and must not delay other answers.
+        case backups
+        /// One change of the membership. The leader gives it up when its connection ends.
+        case change(UInt64)
+    }
+
+    private struct Key: Hashable {
+        var node: NodeID
+        var lane: Lane
+    }
+
+    private final class Link {
+        /// Nil until the hellos are exchanged.
+        var connection: ClientConnection?
+        /// The requests that wait for a sign of life. The server for clients limits their size.
+        var waiting: [(request: ClientRequest, completion: ClientConnection.Completion)] = []
+        /// The number of checks since the last answer at which the other node did not lead.
+        var silentChecks = 0
+        var lastAnswer = NIODeadline.distantPast
+
+        var isBusy: Bool { connection.map { $0.inFlight > 0 } ?? true }
+    }
+
+    /// The time after an answer in which a node counts as alive.
+    private static let freshness = TimeAmount.milliseconds(100)
+    private static let maximumChanges = 8
+    private static let maximumBackups = 16
+
+    private let eventLoop: any EventLoop
+    private let checkInterval: TimeAmount
+    private let dial: Dial
+    private let findLeader: FindLeader
+    private var options = ClientConnectionOptions()
+    /// All connections, also those that end after their last call.
+    private var links: [(key: Key, link: Link)] = []
+    /// The nodes that hold the snapshots that were offered as backups, the latest last.
+    private var backups: [(snapshot: SnapshotID, node: NodeID)] = []
+    private var changes: UInt64 = 0
+    private var isCheckPlanned = false
+
+    /// - Parameter electionTimeout: The longest election timeout. A former leader has a few of them for its answers.
+    package init(
+        eventLoop: any EventLoop, electionTimeout: Duration, dial: @escaping Dial, findLeader: @escaping FindLeader
+    ) {
+        self.eventLoop = eventLoop
+        checkInterval = TimeAmount(electionTimeout)
+        self.dial = dial
+        self.findLeader = findLeader
+        options.connectTimeout = .seconds(5)
+        // The limit for an answer is that of the client.
+        options.maximumFrameBytes = MessageCodec.maximumMessageBytes
+    }
+
+    /// Returns the node that has offered this snapshot in answer to a relayed request, or nil.
+    package func holder(of snapshot: SnapshotID) -> NodeID? { backups.last { $0.snapshot == snapshot }?.node }
+
+    /// Sends a request to the leader.
+    /// - Parameter completion: Gets the leader's answer. Without one it gets an error, whose outcome is *rejected* only
+    ///   if the leader has certainly not executed the request.
+    /// - Returns: For a change of the membership, a function that gives it up.
+    @discardableResult
+    package func send(
+        _ request: ClientRequest, to leader: LeaderHint, completion: @escaping (ClientResponse.Kind) -> Void
+    ) -> (() -> Void)? {
+        guard let lane = lane(for: request) else {
+            let message = "this node relays \(Self.maximumChanges) changes of the membership already: try again later"
+            completion(.error(RaftError(.overloaded, message)))
+            return nil
+        }
+        let key = Key(node: leader.id, lane: lane)
+        let known = links.last { $0.key == key && $0.link.connection?.isOpen != false }?.link
+        let link = known ?? Link()
+        let done: ClientConnection.Completion = { [self] result in
+            if case .success = result { (link.silentChecks, link.lastAnswer) = (0, eventLoop.now) }
+            if case .change = lane { end(link, "the change has ended") }
+            completion(answer(to: request, result, of: leader))
+        }
+        if let connection = link.connection, link.waiting.isEmpty, eventLoop.now < link.lastAnswer + Self.freshness {
+            connection.call(request, completion: done)
+        } else {
+            // A client may come here because the leader hangs. Its request must then be rejected, and not be sent to
+            // end as unknown. So the leader first has to answer another one.
+            link.waiting.append((request, done))
+            if link.waiting.count == 1 { link.connection?.call(.members) { [self] _ in sendWaiting(on: link) } }
+        }
+        if known == nil { connect(link, key) }
+        planCheck()
+        guard case .change = lane else { return nil }
+        return { [self] in end(link, "the client has left") }
+    }
+
+    /// Closes all connections, and ends their calls.
+    package func close() {
+        for (_, link) in links { end(link, "this node is shutting down") }
+    }
+
+    /// Returns nil if too many changes wait.
+    private func lane(for request: ClientRequest) -> Lane? {
+        switch request.kind {
+        case .backup, .backupChunk: return .backups
+        case .change:
+            let waiting = links.count { $0.key.lane != .common && $0.key.lane != .backups }
+            changes += 1
+            return waiting < Self.maximumChanges ? .change(changes) : nil
+        default: return .common
+        }
+    }
+
+    // MARK: Answers
+
+    private func answer(
+        to request: ClientRequest, _ result: Result<ClientResponse, RaftError>, of leader: LeaderHint
+    ) -> ClientResponse.Kind {
+        var error: RaftError
+        switch result {
+        case .success(let response):
+            if let offer = response.backup {
+                backups = backups.suffix(Self.maximumBackups - 1) + [(offer.snapshot.id, leader.id)]
+            }
+            return response.kind
+        case .failure(let failure): error = failure
+        }
+        var isChunk = false
+        if case .backupChunk(let snapshot, _, _) = request.kind {
+            isChunk = true
+            if error.code == .snapshotFailed || error.code == .unreachable {
+                backups.removeAll { $0.snapshot == snapshot }
+            }
+        }
+        switch error.code {
+        case .connectionLost where error.outcome == .unknown:
+            error.message =
+                "the request was relayed to node \(leader.id), which has not answered: it may or may not be executed"
+        case .connectionLost, .unreachable:
+            let message =
+                "the request cannot be relayed to node \(leader.id) (\(error.message)): try again, or ask another node"
+            // No other leader has the rest of a backup.
+            error = RaftError(isChunk ? .connectionLost : .notLeader, message, outcome: .rejected, leader: leader)
+        case .stopped, .removed, .failed, .notFormed:
+            // These messages speak of "this node".
+            error.message = "node \(leader.id) answers: \(error.message)"
+        default: break
+        }
+        return .error(error)
+    }
+
+    // MARK: Connections
+
+    private func contains(_ link: Link) -> Bool { links.contains { $0.link === link } }
+
+    private func connect(_ link: Link, _ key: Key) {
+        links.append((key, link))
+        dial(key.node) { [self] result in
+            switch result {
+            case .success(let channel):
+                guard contains(link) else { return channel.close(promise: nil) }
+                ClientConnection.greet("node \(key.node)", on: channel, options: options) { [self] result in
+                    switch result {
+                    case .success(let connection): opened(link, connection)
+                    case .failure(let error): end(link, error.message)
+                    }
+                }
+            case .failure(let error): end(link, error.message)
+            }
+        }
+    }
+
+    private func opened(_ link: Link, _ connection: ClientConnection) {
+        guard contains(link) else { return connection.close() }
+        link.connection = connection
+        connection.onEnd = { [self] error in end(link, error.message) }
+        sendWaiting(on: link)
+    }
+
+    private func sendWaiting(on link: Link) {
+        let waiting = link.waiting
+        link.waiting = []
+        for (request, completion) in waiting { link.connection?.call(request, completion: completion) }
+    }
+
+    private func rejectWaiting(on link: Link, _ reason: String) {
+        let waiting = link.waiting
+        link.waiting = []
+        for (_, completion) in waiting { completion(.failure(RaftError(.unreachable, reason))) }
+    }
+
+    /// Closes a connection, and ends its calls. Idempotent.
+    /// - Parameter reason: The reason for the calls that were not sent.
+    private func end(_ link: Link, _ reason: String) {
+        links.removeAll { $0.link === link }
+        rejectWaiting(on: link, reason)
+        link.connection?.close()
+    }
+
+    // MARK: Leaders that hang
+
+    private func planCheck() {
+        guard !isCheckPlanned, links.contains(where: { $0.link.isBusy }) else { return }
+        isCheckPlanned = true
+        eventLoop.assumeIsolated().scheduleTask(in: checkInterval) { [self] in
+            guard !links.isEmpty else {
+                isCheckPlanned = false
+                return
+            }
+            findLeader { [self] leader in check(leader) }
+        }
+    }
+
+    /// Ends the connections to nodes that neither lead nor answer. A leader ends each call by itself (rule W1).
+    private func check(_ leader: NodeID?) {
+        for (key, link) in links {
+            link.silentChecks = key.node == leader ? 0 : link.silentChecks + 1
+            let reason = "it does not answer, and no longer leads"
+            // A former leader can finish a backup, which takes long.
+            let isBackup = key.lane == .backups && link.connection != nil && backups.contains { $0.node == key.node }
+            if link.silentChecks > 0, !isBackup { rejectWaiting(on: link, reason) }
+            if link.silentChecks >= (isBackup ? 100 : 6) { end(link, reason) }
+        }
+        isCheckPlanned = false
+        planCheck()
+    }
+}

@@ -1,0 +1,149 @@
+import NIOCore
+import NIOPosix
+import RaftClient
+import RaftCore
+import RaftKeyValue
+import RaftMembership
+import RaftTracing
+import TestHelpers
+import Testing
+
+@testable import RaftDaemon
+
+@Suite("Every member serves every request", .timeLimit(.minutes(2)))
+struct RelayTests {
+    /// Two nodes. Node 1 leads, and has no address for clients.
+    private struct Cluster {
+        let directory: TemporaryDirectory
+        var nodes: [DaemonNode] = []
+        /// The address for clients of node 2.
+        let entrance: RaftAddress
+        let certificates: TestCertificates?
+
+        /// - Parameter kind: The kind of node 2.
+        init(usesTLS: Bool = false, kind: MemberKind = .learner) async throws {
+            directory = try TemporaryDirectory()
+            let path = directory.path
+            certificates = usesTLS ? try TestCertificates(in: path + "/tls", members: [1, 2]) : nil
+            var addresses: [String] = []
+            for name in ["1", "2", "clients"] {
+                addresses.append(usesTLS ? "tcp:127.0.0.1:\(try await freePort())" : "unix:\(path)/\(name).sock")
+            }
+            entrance = try RaftAddress(addresses[2])
+            for id in 1...2 {
+                var settings = [
+                    "cluster=test", "node.id=\(id)", "storage.module=memory", "transport.listen=\(addresses[id - 1])",
+                    "members=1=\(addresses[0]),2=\(addresses[1])", "raft.election=500ms..1s",
+                ]
+                if id == 2 { settings.append("clients.listen=\(entrance)") }
+                if let certificates {
+                    settings += [
+                        "tls.certificate=" + certificates.path("member-\(id).pem"),
+                        "tls.key=" + certificates.path("member-\(id).key"),
+                        "tls.authorities=" + certificates.path("authorities.pem"),
+                    ]
+                }
+                nodes.append(
+                    try await DaemonNode.start(
+                        configuration: try load(nil, settings: settings), registry: try builtins(), tracer: .silent))
+            }
+            try await nodes[0].raft.bootstrap([1: addresses[0]])
+            try await nodes[0].raft.wait(for: .role(.leader))
+            _ = try await nodes[0].raft.change([.add(2, addresses: [addresses[1]], as: kind)])
+            try await nodes[1].raft.waitForLeader()
+        }
+
+        /// Returns a client that knows only node 2.
+        func client(role: String = "operate") -> RaftClient {
+            var options = RaftClientOptions()
+            options.timeout = .seconds(30)
+            options.connection.connectTimeout = .seconds(20)
+            options.tls = certificates.map {
+                TLSFiles(
+                    certificate: $0.path("client-\(role).pem"), key: $0.path("client-\(role).key"),
+                    authorities: $0.path("authorities.pem"))
+            }
+            return RaftClient(endpoints: [entrance], options: options)
+        }
+
+        func shutdown() async {
+            for node in nodes { await node.shutdown() }
+        }
+    }
+
+    private static func put(_ key: UInt8) throws -> [UInt8] {
+        try KeyValueMachine.encoded(.put(key: [key], value: [2]))
+    }
+
+    @Test(
+        "A client that reaches only a learner or a witness writes, reads, takes a backup and changes members (W11)",
+        arguments: [MemberKind.learner, .witness])
+    func everything(kind: MemberKind) async throws {
+        let cluster = try await Cluster(kind: kind)
+        let client = cluster.client()
+        _ = try await client.propose(try Self.put(1))
+        _ = try await client.machine(KeyValueMachine.self).query(.get(key: [1]))
+        for stale in [false, true] {
+            let path = cluster.directory.path + "/backup-\(stale)"
+            let header = try await client.backup(to: try BackupFileWriter(to: path), stale: stale, taken: 5).header
+            #expect(header.node == (stale && kind == .learner ? 2 : 1))
+            try BackupFileReader(path).verify()
+        }
+        #expect(try await client.transferLeadership(to: 1) == 1)
+        #expect(try await !client.metrics().contains("\nraft_client_requests_relayed_total 0\n"))
+        #expect(try await client.change([.remove(2)]).members.count == 1)
+        await client.close()
+        await cluster.shutdown()
+    }
+
+    @Test("A relayed command of a session is applied once, however often the client sends it (W4, W11)")
+    func session() async throws {
+        let cluster = try await Cluster()
+        let client = cluster.client()
+        let call = SessionCall(session: try await client.openSession().id, serial: 1, lowestUnanswered: 1)
+        let first = try await client.propose(try Self.put(1), as: call)
+        let second = try await client.propose(try Self.put(1), as: call)
+        #expect(first.index != nil && first.index == second.index && first.output == second.output)
+        await client.close()
+        await cluster.shutdown()
+    }
+
+    @Test("The leader serves no requests that a removed member relays (N3, W11)")
+    func removed() async throws {
+        let cluster = try await Cluster()
+        let client = cluster.client()
+        _ = try await client.propose(try Self.put(1))
+        _ = try await cluster.nodes[0].raft.change([.remove(2)])
+        let last = await cluster.nodes[0].raft.status().lastIndex
+        // The node itself would not relay any more, so the test uses its connection.
+        let server = try #require(cluster.nodes[1].clients)
+        let command = try Self.put(2)
+        let answer = server.eventLoop.makePromise(of: ClientResponse.Kind?.self)
+        server.eventLoop.execute {
+            guard let relay = server.hub.value.relay else { return answer.succeed(nil) }
+            relay.send(.propose(command), to: LeaderHint(id: 1)) { answer.succeed($0) }
+        }
+        let response = try #require(try await answer.futureResult.get())
+        #expect(ClientResponse(response).bytes == nil)
+        #expect(await cluster.nodes[0].raft.status().lastIndex == last)
+        await client.close()
+        await cluster.shutdown()
+    }
+
+    #if TLS
+        @Test("With TLS, a member relays only what the role of the client allows (N3, W11)")
+        func roles() async throws {
+            let cluster = try await Cluster(usesTLS: true)
+            let (reader, writer) = (cluster.client(role: "read"), cluster.client(role: "write"))
+            let command = try Self.put(1)
+            _ = try await writer.propose(command)
+            _ = try await reader.machine(KeyValueMachine.self).query(.get(key: [1]))
+            let write = await #expect(throws: RaftError.self) { try await reader.propose(command) }
+            #expect(write?.message.contains("needs the role write") == true)
+            let change = await #expect(throws: RaftError.self) { try await writer.change([.remove(2)]) }
+            #expect(change?.message.contains("needs the role operate") == true)
+            for client in [reader, writer] { await client.close() }
+            await cluster.shutdown()
+        }
+    #endif
+}
