@@ -1,6 +1,8 @@
 package import RaftMembership
 
-/// The state that only a leader has. It is removed when the leadership ends, after all waiting calls were answered.
+/// The state that only a leader has. It is emptied when the leadership ends, after all waiting calls were answered.
+///
+/// Other nodes have an empty value, and not nil: testing an optional of this size cost 3 % of a write.
 package struct Leadership: Hashable, Sendable {
     /// The index of the no-op that this leader appended at the start of its term (rule C8).
     let termStart: LogIndex
@@ -16,32 +18,31 @@ package struct Leadership: Hashable, Sendable {
     /// Whether this leader has told another node to take over. This ends its lease for the rest of the term (rule R5).
     package internal(set) var hasHandedOver = false
 
-    init(termStart: LogIndex) { self.termStart = termStart }
+    init(termStart: LogIndex = .zero) { self.termStart = termStart }
 }
 
 extension RaftEngine {
     /// The progress of the peers, by slot, modified in place. Use it only on a leader.
-    // swift-format-ignore: NeverForceUnwrap
     var peers: [Progress] {
-        _read { yield leadership!.progress }
-        _modify { yield &leadership!.progress }
+        _read { yield leadership.progress }
+        _modify { yield &leadership.progress }
     }
 
     /// Returns the slot of a peer; nil if this node does not lead or does not know the peer.
-    func peerSlot(of peer: Member) -> Int? { leadership?.progress.firstIndex { $0.member == peer } }
+    func peerSlot(of peer: Member) -> Int? { leadership.progress.firstIndex { $0.member == peer } }
 
     /// The number of the last round of heartbeats that was started.
-    var readRound: UInt64 { leadership?.reads.round ?? 0 }
+    var readRound: UInt64 { leadership.reads.round }
 
     // Read access for all nodes. A node that does not lead returns an empty value.
 
-    package var progress: [Progress] { leadership?.progress ?? [] }
-    package var transfers: [SnapshotTransfer] { leadership?.transfers ?? [] }
-    package var change: PendingChange? { leadership?.change }
-    package var uncommitted: Inflight { leadership?.uncommitted ?? Inflight() }
-    package var hasHandedOver: Bool { leadership?.hasHandedOver ?? false }
-    var termStart: LogIndex { leadership?.termStart ?? .zero }
-    var reads: PendingReads { leadership?.reads ?? PendingReads() }
+    package var progress: [Progress] { leadership.progress }
+    package var transfers: [SnapshotTransfer] { leadership.transfers }
+    package var change: PendingChange? { leadership.change }
+    package var uncommitted: Inflight { leadership.uncommitted }
+    package var hasHandedOver: Bool { leadership.hasHandedOver }
+    var termStart: LogIndex { leadership.termStart }
+    var reads: PendingReads { leadership.reads }
 }
 
 /// The state that only a candidate has, during a pre-vote or an election.

@@ -99,9 +99,9 @@ extension RaftEngine {
             peers[slot].times.lossTimeout = options.electionTimeout.lowerBound
             peers[slot].acknowledge(through: index)
             if !breaks(.leakInflight) { peers[slot].inflight.acknowledge(through: index) }
-            if peers[slot].mode != .snapshot, leadership?.transfers.isEmpty == false {
+            if peers[slot].mode != .snapshot, !leadership.transfers.isEmpty {
                 // The peer has the entries of the snapshot already, so the snapshot is not needed any more.
-                leadership?.transfers.removeAll { $0.member == peer && $0.snapshot.last.index <= index }
+                leadership.transfers.removeAll { $0.member == peer && $0.snapshot.last.index <= index }
             }
             let hasCaughtUp = peers[slot].catchUp.roundEnd != nil && countCatchUp(slot)
             advanceCommit()
@@ -159,7 +159,7 @@ extension RaftEngine {
             // A snapshot covers only committed entries, and a leader has all committed entries (§5.4).
             commit(upTo: min(message.lostSnapshot, log.last.index))
             // An older snapshot that is being sent does not replace the lost one.
-            leadership?.transfers.removeAll { $0.member == peer && $0.snapshot.last.index < message.lostSnapshot }
+            leadership.transfers.removeAll { $0.member == peer && $0.snapshot.last.index < message.lostSnapshot }
             guard newestSnapshot >= message.lostSnapshot else {
                 // The peer reports the damage again after a back-off. By then the new snapshot exists.
                 takeSnapshot()
@@ -214,7 +214,7 @@ extension RaftEngine {
     /// Stops counting entries as uncommitted once they are committed and durable on this node. A leader with a slow
     /// disk therefore accepts fewer commands (rule P8).
     mutating func releaseUncommitted() {
-        leadership?.uncommitted.acknowledge(through: min(commitIndex, log.flushed))
+        leadership.uncommitted.acknowledge(through: min(commitIndex, log.flushed))
     }
 
     /// Raises the commit index, never lowers it (rule C2).

@@ -44,7 +44,7 @@ extension RaftEngine {
             }
             aligned.append(peer)
         }
-        leadership?.progress = aligned
+        leadership.progress = aligned
         forgetTransfers()
         for slot in membership.members.indices where membership.members[slot].promoteWhenCaughtUp {
             _ = beginCatchUp(slot)
@@ -85,7 +85,7 @@ extension RaftEngine {
             let knows = departure.confirmingRound.map { peers[slot].confirmedRound >= $0 } ?? false
             guard knows || now >= peers[slot].times.departBy else { continue }
             if !knows { effects.append(.trace(.departureGivenUp(peers[slot].member.id))) }
-            leadership?.progress.remove(at: slot)
+            leadership.progress.remove(at: slot)
             hasChanged = true
         }
         if hasChanged {
@@ -97,7 +97,7 @@ extension RaftEngine {
     /// Ends the snapshot transfers to nodes that the leader no longer communicates with.
     private mutating func forgetTransfers() {
         let known = progress.map(\.member)
-        leadership?.transfers.removeAll { !known.contains($0.member) }
+        leadership.transfers.removeAll { !known.contains($0.member) }
     }
 
     // MARK: The removed node

@@ -122,7 +122,7 @@ extension RaftEngine {
     /// The members whose full disks prevent new commits; nil if there is enough room. Proposals are refused if the
     /// leader's own disk is full, or if no quorum is left without the others in this list.
     var disksWithoutRoom: [NodeID]? {
-        guard room.isFull || leadership?.progress.contains(where: { $0.lacksRoom }) == true else { return nil }
+        guard room.isFull || leadership.progress.contains(where: { $0.lacksRoom }) else { return nil }
         let own = ownSlot
         if !room.isFull, quorum.isSatisfied(by: { $0 == own || !peers[$0].lacksRoom }) { return nil }
         let full = membership.members.indices.filter { $0 == own ? room.isFull : peers[$0].lacksRoom }

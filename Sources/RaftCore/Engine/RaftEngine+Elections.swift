@@ -306,7 +306,7 @@ extension RaftEngine {
             // This node is outside the configuration, so no leader will contact it (rule M4).
             endTransfer(transfer, .transferred(to: transfer.target))
         }
-        leadership = nil
+        leadership = Leadership()
         times.heartbeat = .distantFuture
         times.transfers = .distantFuture
         times.commitNotice = .distantFuture

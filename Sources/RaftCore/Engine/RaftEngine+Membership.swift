@@ -41,7 +41,7 @@ extension RaftEngine {
             return
         }
         failChange("another change came while this one waited for learners to catch up")
-        leadership?.change = PendingChange(
+        leadership.change = PendingChange(
             id: id, request: request, nonce: times.random.next(), unanswered: asked, answers: request.known)
         if !asked.isEmpty {
             effects.append(.membershipChanged)
@@ -87,13 +87,13 @@ extension RaftEngine {
 
     mutating func newcomerConnected(_ peer: Member) {
         guard let change, change.unanswered.contains(where: { $0.id == peer.id }) else { return }
-        leadership?.change?.obstacles[peer.id] = nil
+        leadership.change?.obstacles[peer.id] = nil
         send(.formationQuery(FormationQuery(nonce: change.nonce)), to: peer)
     }
 
     mutating func newcomerUnreachable(_ id: NodeID, _ reason: String) {
         guard let change, change.unanswered.contains(where: { $0.id == id }) else { return }
-        leadership?.change?.obstacles[id] = reason
+        leadership.change?.obstacles[id] = reason
     }
 
     private static func silenceReason(_ newcomer: FormationMember, _ change: PendingChange) -> String {
@@ -121,8 +121,8 @@ extension RaftEngine {
             endChange(.refused(obstacle))
             return
         }
-        leadership?.change?.unanswered.removeAll { $0.id == sender.id }
-        leadership?.change?.answers.append(sender)
+        leadership.change?.unanswered.removeAll { $0.id == sender.id }
+        leadership.change?.answers.append(sender)
         advanceMembership()
     }
 
@@ -177,14 +177,14 @@ extension RaftEngine {
     private mutating func advanceChange() {
         guard let pending = change, pending.unanswered.isEmpty else { return }
         guard let goal = pending.goal ?? takeGoal(of: pending) else { return }
-        leadership?.change?.goal = goal
+        leadership.change?.goal = goal
         switch membership.step(toward: goal, isCaughtUp: { hasCaughtUp($0) }) {
         case .append(let next):
             if let objection = objection(next) {
                 failChange(objection)
                 return
             }
-            leadership?.change?.hasAppended = true
+            leadership.change?.hasAppended = true
             append(next)
         case .wait(let learners):
             var hasNews = false
@@ -364,7 +364,7 @@ extension RaftEngine {
 
     private mutating func endChange(_ outcome: ChangeOutcome) {
         guard let pending = change else { return }
-        leadership?.change = nil
+        leadership.change = nil
         times.change = .distantFuture
         effects.append(.trace(.changeEnded(outcome)))
         effects.append(.changeEnded(pending.id, outcome))

@@ -37,14 +37,14 @@ extension RaftEngine {
 
     mutating func admitHeldReads() {
         let held = reads.held
-        leadership?.reads.held = []
+        leadership.reads.held = []
         for read in held { serve(read.asker, read.kind) }
     }
 
     /// Serves a read on a leader, for a local call or for a peer.
     mutating func serve(_ asker: ReadAsker, _ kind: ReadKind) {
         guard isServing else {
-            leadership?.reads.held.append(PendingReads.Held(asker: asker, kind: kind))
+            leadership.reads.held.append(PendingReads.Held(asker: asker, kind: kind))
             return
         }
         if let proof = immediateProof(of: kind) {
@@ -56,9 +56,9 @@ extension RaftEngine {
         let proof: ReadProof = if case .stale(let atMost) = kind { .age(since: now, atMost: atMost) } else { .round }
         // A round that is already running started before this read, so it proves nothing for it.
         let round = readRound
-        let isIdle = leadership?.reads.confirmedRound == round
+        let isIdle = leadership.reads.confirmedRound == round
         let read = PendingReads.Read(asker: asker, index: commitIndex, round: round + 1, proof: proof)
-        leadership?.reads.unconfirmed.append(read)
+        leadership.reads.unconfirmed.append(read)
         if isIdle { startReadRound() }
     }
 
@@ -78,7 +78,8 @@ extension RaftEngine {
 
     /// Sends heartbeats with a new round number.
     mutating func startReadRound() {
-        leadership?.reads.round += 1
+        guard role == .leader else { return }
+        leadership.reads.round += 1
         broadcastHeartbeat()
         confirmReads()
     }
@@ -91,21 +92,20 @@ extension RaftEngine {
             if slot == own { return round }
             return peers[slot].isSuspect ? 0 : peers[slot].confirmedRound
         }
-        guard let before = leadership?.reads.confirmedRound, reached > before,
-            let confirmed = leadership?.reads.confirm(through: reached)
-        else { return }
+        guard reached > leadership.reads.confirmedRound else { return }
+        let confirmed = leadership.reads.confirm(through: reached)
         if !confirmed.isEmpty {
             for read in confirmed { confirm(read) }
             releaseReads()
         }
-        if leadership?.reads.unconfirmed.isEmpty == false, reached == readRound { startReadRound() }
+        if !leadership.reads.unconfirmed.isEmpty, reached == readRound { startReadRound() }
     }
 
     /// Completes a confirmed read. A local call then waits for this node's state machine; a peer gets the index and
     /// waits for its own.
     private mutating func confirm(_ read: PendingReads.Read) {
         switch read.asker {
-        case .call: leadership?.reads.confirmed.append(read)
+        case .call: leadership.reads.confirmed.append(read)
         case .peer(let question): answer(question, read.index)
         }
     }
@@ -114,10 +114,10 @@ extension RaftEngine {
     /// executes its orders in sequence, so the read then sees these entries.
     mutating func releaseReads() {
         releaseFollowerReads()
-        guard leadership?.reads.confirmed.isEmpty == false else { return }
+        guard !leadership.reads.confirmed.isEmpty else { return }
         var visible = applySubmitted
         if breaks(.readBeforeApplied) { visible = log.last.index }
-        leadership?.reads.confirmed.removeAll { read in
+        leadership.reads.confirmed.removeAll { read in
             guard read.index <= visible, case .call(let id) = read.asker else { return false }
             effects.append(.readReady(id, read.proof))
             return true
@@ -135,9 +135,9 @@ extension RaftEngine {
         }
         for read in reads.held { fail(read.asker) }
         for read in reads.unconfirmed + reads.confirmed { fail(read.asker) }
-        leadership?.reads.held = []
-        leadership?.reads.unconfirmed = []
-        leadership?.reads.confirmed = []
+        leadership.reads.held = []
+        leadership.reads.unconfirmed = []
+        leadership.reads.confirmed = []
         if isFenced { failFollowerReads() }
     }
 
@@ -182,8 +182,8 @@ extension RaftEngine {
 
     /// Ends this leader's lease for the rest of the term, because another node was told to take over (rule R5).
     mutating func endLease() {
-        guard !hasHandedOver else { return }
-        leadership?.hasHandedOver = true
+        guard role == .leader, !hasHandedOver else { return }
+        leadership.hasHandedOver = true
         effects.append(.trace(.leaseEnded(term)))
     }
 
@@ -375,8 +375,8 @@ extension RaftEngine {
         func isSuperseded(_ asker: ReadAsker) -> Bool {
             if case .peer(let question) = asker { question.member == sender } else { false }
         }
-        leadership?.reads.held.removeAll { isSuperseded($0.asker) }
-        leadership?.reads.unconfirmed.removeAll { isSuperseded($0.asker) }
+        leadership.reads.held.removeAll { isSuperseded($0.asker) }
+        leadership.reads.unconfirmed.removeAll { isSuperseded($0.asker) }
         if breaks(.answerUnconfirmed) {
             answer(asker, commitIndex)
         } else {

@@ -68,7 +68,7 @@ extension RaftEngine {
         // No-op and configuration entries come alone, and the limit does not apply to them (rule P8).
         if batch.kind(at: 0).hasBody {
             copy = .whole
-            leadership?.uncommitted.add(lastIndex: batch.lastIndex, bytes: batch.byteCount)
+            leadership.uncommitted.add(lastIndex: batch.lastIndex, bytes: batch.byteCount)
         } else {
             adoptConfigurations(in: batch)
         }
@@ -148,7 +148,7 @@ extension RaftEngine {
 
     /// Sends witnesses the entries that are now on the disk of a node that can lead.
     mutating func replicateToWitnesses() {
-        guard leadership?.progress.contains(where: { $0.isWitness }) == true else { return }
+        guard leadership.progress.contains(where: { $0.isWitness }) else { return }
         for slot in progress.indices where slot < progress.count && peers[slot].isWitness {
             replicate(to: slot)
         }

@@ -166,7 +166,7 @@ extension RaftEngine {
         if snapshots.isDamaged {
             // The new body may have the same identity, but a transfer still reads the old file.
             let damaged = snapshots.newest?.id
-            leadership?.transfers.removeAll { $0.snapshot.id == damaged }
+            leadership.transfers.removeAll { $0.snapshot.id == damaged }
             snapshots.isDamaged = false
         }
         snapshots.newest = snapshot
@@ -262,13 +262,13 @@ extension RaftEngine {
         {
             // Continue the earlier transfer, as long as the log still has the entries that follow its snapshot.
             transfer = known
-            leadership?.transfers[transfer].isAccepted = false
-            leadership?.transfers[transfer].isReading = false
+            leadership.transfers[transfer].isAccepted = false
+            leadership.transfers[transfer].isReading = false
         } else {
-            leadership?.transfers.removeAll { $0.member == peer }
+            leadership.transfers.removeAll { $0.member == peer }
             let isWhole = getsBodies(slot)
             let snapshot = isWhole ? newest : newest.withoutBody()
-            leadership?.transfers.append(SnapshotTransfer(member: peer, snapshot: snapshot))
+            leadership.transfers.append(SnapshotTransfer(member: peer, snapshot: snapshot))
             transfer = transfers.count - 1
             if isWhole { effects.append(.openSnapshot(newest)) }
             effects.append(.trace(.snapshotOffered(peer.id, newest.id)))
@@ -305,7 +305,7 @@ extension RaftEngine {
             times.transfers = min(times.transfers, peers[slot].times.nextChunk)
             return
         }
-        leadership?.transfers[at].isReading = true
+        leadership.transfers[at].isReading = true
         effects.append(
             .readSnapshot(
                 transfer.snapshot, offset: transfer.sent,
@@ -328,15 +328,15 @@ extension RaftEngine {
             peers[slot].mode == .snapshot,
             let at = transfers.firstIndex(where: { $0.member == peers[slot].member }), transfers[at].isReading
         else { return }
-        leadership?.transfers[at].isReading = false
+        leadership.transfers[at].isReading = false
         guard let bytes, !bytes.isEmpty else {
             // A newer snapshot has replaced this one. It is offered after the back-off.
-            leadership?.transfers.remove(at: at)
+            leadership.transfers.remove(at: at)
             return
         }
         // If the offset differs, a chunk was lost meanwhile and another one must be sent first.
         if transfers[at].sent == offset {
-            leadership?.transfers[at].sent = offset + UInt64(bytes.count)
+            leadership.transfers[at].sent = offset + UInt64(bytes.count)
             if options.snapshotRate > 0 {
                 let pause = UInt64(bytes.count) * 1_000_000_000 / UInt64(options.snapshotRate)
                 peers[slot].times.nextChunk = max(now, peers[slot].times.nextChunk) + pause
@@ -351,7 +351,7 @@ extension RaftEngine {
     /// back-off.
     mutating func snapshotDamaged(_ id: SnapshotID, _ reason: String) {
         let isSent = transfers.contains { $0.snapshot.id == id }
-        leadership?.transfers.removeAll { $0.snapshot.id == id }
+        leadership.transfers.removeAll { $0.snapshot.id == id }
         if snapshots.newest?.id != id {
             if isSent { effects.append(.trace(.snapshotFailed(reason))) }
         } else if !snapshots.isDamaged {
@@ -384,7 +384,7 @@ extension RaftEngine {
             updateTransfer(at, to: slot, wanted: offset)
             continueTransfer(to: slot)
         case .installed(let index):
-            leadership?.transfers.remove(at: at)
+            leadership.transfers.remove(at: at)
             peers[slot].times.probeBackoff = 0
             peers[slot].mode = .replicate
             peers[slot].nextIndex = max(peers[slot].matchIndex.next, min(index, log.last.index).next)
@@ -398,17 +398,17 @@ extension RaftEngine {
     private mutating func updateTransfer(_ at: Int, to slot: Int, wanted offset: UInt64) {
         let transfer = transfers[at]
         if !transfer.isAccepted || offset < transfer.acknowledged {
-            leadership?.transfers[at].isAccepted = true
-            leadership?.transfers[at].acknowledged = offset
-            leadership?.transfers[at].sent = offset
-            leadership?.transfers[at].rewoundAt = nil
+            leadership.transfers[at].isAccepted = true
+            leadership.transfers[at].acknowledged = offset
+            leadership.transfers[at].sent = offset
+            leadership.transfers[at].rewoundAt = nil
         } else if offset > transfer.acknowledged {
-            leadership?.transfers[at].acknowledged = offset
-            leadership?.transfers[at].sent = max(transfer.sent, offset)
-            leadership?.transfers[at].rewoundAt = nil
+            leadership.transfers[at].acknowledged = offset
+            leadership.transfers[at].sent = max(transfer.sent, offset)
+            leadership.transfers[at].rewoundAt = nil
         } else if offset < transfer.sent, transfer.rewoundAt != offset {
-            leadership?.transfers[at].rewoundAt = offset
-            leadership?.transfers[at].sent = offset
+            leadership.transfers[at].rewoundAt = offset
+            leadership.transfers[at].sent = offset
         } else if offset < transfer.snapshot.size {
             return
         }

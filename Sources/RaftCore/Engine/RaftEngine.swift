@@ -102,7 +102,7 @@ package struct RaftEngine: Hashable, Sendable {
     /// The number of the current campaign. Replies to an earlier campaign are ignored (rule V5).
     package internal(set) var campaign: UInt64 = 0
     var candidacy: Candidacy?
-    package internal(set) var leadership: Leadership?
+    package internal(set) var leadership = Leadership()
     /// The pending leadership transfer. It is kept after the leadership ends, until its outcome is known.
     package internal(set) var transfer: PendingTransfer?
 

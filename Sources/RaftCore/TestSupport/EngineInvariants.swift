@@ -24,7 +24,7 @@ extension RaftEngine {
                 snapshots.installing != nil || newestSnapshot <= applySubmitted, "the snapshot's state is restored (S2)"
             )
             try require(
-                (leadership != nil) == (role == .leader),
+                role == .leader ? termStart > .zero : leadership == Leadership(),
                 "only a leader tracks progress, sends snapshots, changes members and confirms reads (P4, S6, M3, R3)")
             try require(appliedIndex <= applySubmitted, "only entries that were submitted for it are applied (D6)")
             try require(log.base.index <= newestSnapshot, "purged entries are in the snapshot (S1)")

@@ -195,7 +195,7 @@ struct ElectionTests {
         let effects = leader.receive(.appendReply(reply), from: 2)
         #expect(effects.failedReads == [ReadID(rawValue: 1)])
         #expect(effects.changes == [.rejected(.notLeader(nil))])
-        #expect(leader.engine.leadership == nil && leader.engine.role == .follower)
+        #expect(leader.engine.leadership == Leadership() && leader.engine.role == .follower)
         // The next leader may commit the proposed command, so its call still waits.
         #expect(effects.abandoned.isEmpty)
     }
