@@ -28,7 +28,7 @@ public struct RaftOptions: Hashable, Sendable {
     /// A leader whose write hangs hands over or steps down, and answers its callers *unknown*. Where the other voters
     /// are no majority without it, it goes on, and its callers wait up to five times as long. A node does not campaign
     /// while its disk hangs. A disk counts as slow if writes take a fortieth of this time, and at least 50 ms (rule
-    /// K3).
+    /// P10).
     public var diskStall: Duration = .seconds(2)
     /// The difference in pace between the clocks of two nodes that leases allow for, in per cent (rule R4).
     ///

@@ -1,7 +1,7 @@
 import RaftMembership
 import RaftTracing
 
-/// Notices parts of a cluster that work, but too slowly (rule K3).
+/// Notices parts of a cluster that work, but too slowly (rule P10).
 ///
 /// The driver calls `check` about once a second. A part counts as slow after three checks that found it slow, and as
 /// sound again after five checks in a row that did not. So a single delay causes neither a warning nor a handover.

@@ -28,9 +28,9 @@ package struct EngineOptions: Hashable, Sendable {
     /// persisted only once (rules R4, R6).
     package var promise: UInt64 { electionTimeout.lowerBound }
 
-    /// The time above which a write to disk is slow (rule K3).
+    /// The time above which a write to disk is slow (rule P10).
     var slowWrite: UInt64 { max(50_000_000, diskStall / 40) }
-    /// The round trip above which elections begin to fail: each needs two of them (rule K3).
+    /// The round trip above which elections begin to fail: each needs two of them (rule P10).
     var longRoundTrip: UInt64 { electionTimeout.lowerBound / 2 }
     /// The time for which a peer must be the better leader before it gets leadership. It covers several measurements of
     /// that peer (rule T3).

@@ -169,7 +169,7 @@ package struct Times: Sendable {
     var disk = Instant.distantFuture
     /// The time between two checks of a full disk. It doubles each time the disk is still full.
     var diskBackoff: UInt64 = 0
-    /// The times when the requests of the last campaigns were sent, oldest first (rule K3).
+    /// The times when the requests of the last campaigns were sent, oldest first (rule P10).
     var campaigns: [Instant] = []
     var succession = Succession()
 

@@ -220,9 +220,9 @@ package struct Fitness: Hashable, Sendable {
     package var priority: UInt8 = 10
     /// Whether the node is about to shut down.
     package var isStopping = false
-    /// Whether its disk has been slow for some time (rule K3).
+    /// Whether its disk has been slow for some time (rule P10).
     package var hasSlowDisk = false
-    /// Whether its state machine is behind, or its timers are late (rule K3).
+    /// Whether its state machine is behind, or its timers are late (rule P10).
     package var isDelayed = false
 
     var isSlow: Bool { hasSlowDisk || isDelayed }

@@ -30,7 +30,7 @@ struct LatencyTests {
         #expect(tracker.values.apply.count == 2 && tracker.values.apply.total == .nanoseconds(220))
     }
 
-    @Test("The recent time forgets the many fast writes that came before a few slow ones (K3)")
+    @Test("The recent time forgets the many fast writes that came before a few slow ones (P10)")
     func recent() {
         var tracker = LatencyTracker()
         for _ in 0..<1000 { tracker.written(since: instant(0), at: instant(1)) }

@@ -115,7 +115,7 @@ struct FollowerReadTests {
         #expect(Set(numbers).count == numbers.count && numbers.count == 4)
     }
 
-    @Test("A follower waits longer for each answer, so that reads end on a link with a long round trip (R3, K3)")
+    @Test("A follower waits longer for each answer, so that reads end on a link with a long round trip (R3, P10)")
     func longRoundTrip() throws {
         var follower = try Self.follower()
         var questions = follower.step(Self.read(1)).questions

@@ -4,7 +4,7 @@ import RaftMembership
 import RaftTesting
 import Testing
 
-/// Simulated clusters with parts that work, but slowly (rule K3), and leadership that moves by itself (rule T3).
+/// Simulated clusters with parts that work, but slowly (rule P10), and leadership that moves by itself (rule T3).
 @Suite("Slow parts and priorities in a simulated cluster")
 struct SlownessTests {
     /// A running cluster, and the lines of its trace.
@@ -35,7 +35,7 @@ struct SlownessTests {
         }
     }
 
-    @Test("Round trips that prevent every election get one warning for each peer, which names the setting (K3)")
+    @Test("Round trips that prevent every election get one warning for each peer, which names the setting (P10)")
     func noLeader() async throws {
         let story = try await Story { $0.networkDelay = 160_000_000...160_000_000 }
         try story.cluster.pass(.seconds(10))
@@ -44,7 +44,7 @@ struct SlownessTests {
         #expect(story.count("set raft.election to 3300ms..6600ms") == 6)
     }
 
-    @Test("With a long round trip, a write takes one round trip, and the leader warns (K3, P4)")
+    @Test("With a long round trip, a write takes one round trip, and the leader warns (P10, P4)")
     func oneRoundTrip() async throws {
         let story = try await Story { $0.networkDelay = 125_000_000...125_000_000 }
         let cluster = story.cluster
@@ -58,7 +58,7 @@ struct SlownessTests {
         #expect(story.count("too long for an election timeout") >= 2)
     }
 
-    @Test("A leader with a slow disk warns and hands over, and its priority counts again when it is fast (K3, T3)")
+    @Test("A leader with a slow disk warns and hands over, and its priority counts again when it is fast (P10, T3)")
     func slowDisk() async throws {
         let story = try await Story { $0.priorities = [10, 0, 5] }
         let cluster = story.cluster
@@ -77,7 +77,7 @@ struct SlownessTests {
         #expect(story.count("the disk of node 1 is no longer slow") == 1)
     }
 
-    @Test("One late write causes no warning and no handover (K3)")
+    @Test("One late write causes no warning and no handover (P10)")
     func oneLateWrite() async throws {
         let story = try await Story()
         let leader = try await story.cluster.leader()
@@ -102,7 +102,7 @@ struct SlownessTests {
         #expect(try await cluster.leader() == 2)
     }
 
-    @Test("A follower whose disk hangs warns, and so does its leader (K3)")
+    @Test("A follower whose disk hangs warns, and so does its leader (P10)")
     func follower() async throws {
         let story = try await Story()
         let leader = try await story.cluster.leader()
@@ -114,14 +114,14 @@ struct SlownessTests {
         #expect(story.count("node \(follower) lacks entries that were committed") == 1)
     }
 
-    @Test("A slow state machine gets a warning (K3)")
+    @Test("A slow state machine gets a warning (P10)")
     func stateMachine() async throws {
         let story = try await Story { $0.applyDelay = 300_000_000...300_000_000 }
         try await story.write(seconds: 6)
         #expect(story.count("is slow: committed entries wait") == 3 && story.count("the disk of") == 0)
     }
 
-    @Test("A host that pauses again and again gets a warning (K3)")
+    @Test("A host that pauses again and again gets a warning (P10)")
     func pauses() async throws {
         let story = try await Story()
         for _ in 0..<5 {
