@@ -20,6 +20,8 @@ struct Forwarding {
     private var interval: UInt64 = 0
     /// The lowest serial that waited at the last check.
     private var lowest: UInt64 = 0
+    /// The time of the last check that found progress, or began again.
+    private var lastChange = Instant.origin
 
     /// Whether calls may wait.
     var isActive: Bool { nextCheck != .distantFuture }
@@ -42,11 +44,18 @@ struct Forwarding {
         let isNew = leader != newLeader || term != newTerm
         guard isNew || now >= nextCheck else { return }
         let isStuck = !isNew && calls.lowest == lowest
+        // Large commands may only be slow, and copies would make a narrow link slower still (rule P9). They get the
+        // time that they need at 2 Mbit/s, but at most half of the time for which a caller waits.
+        let transit = min(UInt64(inflight.bytes) * 4000, 15 * options.electionTimeout.upperBound)
+        if isStuck, now < lastChange + transit {
+            nextCheck = now + interval
+            return
+        }
+        lastChange = now
         if isNew || isStuck {
             sent = 0
             inflight.removeAll()
         }
-        // A large command on a slow link takes long.
         interval =
             isStuck
             ? min(2 * interval, 8 * options.electionTimeout.upperBound) : options.electionTimeout.lowerBound

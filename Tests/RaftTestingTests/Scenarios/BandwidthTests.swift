@@ -7,7 +7,7 @@ import Testing
 @Suite("Simulated clusters on narrow links")
 struct BandwidthTests {
     /// One value takes a second on a link, which is several election timeouts.
-    private static let valueBytes = 20_000
+    private static let valueBytes = 600_000
 
     private final class Bench {
         let cluster: SimulatedCluster<ScenarioMachine>
@@ -47,6 +47,12 @@ struct BandwidthTests {
         let term = bench.leader.seen.term
         #expect(try bench.write(6, at: bench.leader) < 1.2)
         #expect(bench.cluster.leader?.seen.term == term)
+    }
+
+    @Test("A large forwarded command crosses a narrow link once in each direction (P9, W6)")
+    func forwarded() throws {
+        let bench = try Bench(seed: 1)
+        #expect(try bench.write(4, at: bench.follower) < 2.3)
     }
 
     @Test(
