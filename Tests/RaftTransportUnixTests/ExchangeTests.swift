@@ -78,7 +78,8 @@ struct ExchangeTests {
         let sent = one.transport.statistics.sentBytes
         #expect(greeting > 0 && sent > greeting + 1000)
         #expect(two.transport.statistics.receivedBytes == sent)
-        #expect(one.transport.statistics.receivedBytes == two.transport.statistics.sentBytes)
+        // A receipt may still be on its way back.
+        #expect(await eventually { one.transport.statistics.receivedBytes == two.transport.statistics.sentBytes })
         await one.stop()
         #expect(await eventually { two.transport.statistics.connections == 0 })
         #expect(one.transport.statistics.connections == 0)
