@@ -17,6 +17,8 @@ struct BandwidthTests {
         init(seed: UInt64, _ raft: RaftOptions = RaftOptions()) throws {
             var options = ClusterOptions()
             options.bandwidth = UInt64(valueBytes)
+            // As on a connection, data arrives in order.
+            options.networkDelay = 1_000_000...1_000_000
             options.raft = raft
             options.raft.maximumRequestBytes = valueBytes
             options.raft.snapshotChunkBytes = valueBytes / 4
