@@ -31,6 +31,10 @@ package final class Certificates: Sendable {
         var objection: TransportError?
         /// The open connections, by their gate.
         var channels: [ObjectIdentifier: any Channel] = [:]
+        #if TLS
+            /// The last verified path of each key that an intermediate authority has certified.
+            var paths: [KeyFingerprint: CertificatePath] = [:]
+        #endif
 
         /// The expiry of each certificate that is in use, the earliest first.
         var expiries: [Expiry] { watched.union(loaded.expiries).sorted { $0.time < $1.time } }
@@ -232,6 +236,22 @@ package final class Certificates: Sendable {
             for channel in channels { channel.pipeline.fireUserInboundEventTriggered(KeysRevoked()) }
         }
     }
+
+    #if TLS
+        /// Keeps a verified path for resumed connections, in which the other end shows no intermediate authorities.
+        func remember(_ path: CertificatePath) {
+            guard path.issuers.count > 1 else { return }
+            state.withLock { state in
+                if state.paths.count >= 4096 { state.paths = [:] }
+                state.paths[path.leaf.fingerprint] = path
+            }
+        }
+
+        /// Returns the path by which this certificate was last verified; nil if it is not known any more.
+        func lastPath(of leaf: CertificateFields) -> CertificatePath? {
+            state.withLock { $0.paths[leaf.fingerprint] }.flatMap { $0.leaf == leaf ? $0 : nil }
+        }
+    #endif
 
     /// Sends ``KeysRevoked`` to a channel from now on.
     func add(_ channel: any Channel, of gate: AnyObject) {

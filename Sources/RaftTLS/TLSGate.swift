@@ -74,8 +74,14 @@
             // Before the list is read, so that no change of it is missed.
             certificates.add(context.channel, of: self)
             // BoringSSL checks no validity period in a resumed connection, nor that of a trusted intermediate.
-            let path = verification.path(of: certificate)
-            if verification.hasVerified, let gap = path.gap { return fail(context, gap) }
+            var path = verification.path(of: certificate)
+            if path.gap != nil, !verification.hasVerified {
+                guard let earlier = certificates.lastPath(of: certificate) else {
+                    return fail(context, "has resumed a connection that this process does not know: connect again")
+                }
+                path = earlier
+            }
+            if let gap = path.gap { return fail(context, gap) }
             if let objection = path.invalidity(at: certificates.secondsSince1970)
                 ?? path.revocation(by: certificates.revoked)
             {
@@ -91,6 +97,7 @@
             }
             phase = .open
             self.path = path
+            certificates.remember(path)
             certificates.watch(path.expiriesInFile, after: replacements)
             listener?.handshakes.remove(self)
             // At another moment for each connection, as all could have been made at once.

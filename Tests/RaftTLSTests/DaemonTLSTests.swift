@@ -276,6 +276,33 @@
             await restarted.shutdown()
         }
 
+        @Test("The revoked key of an intermediate authority also ends a connection that was resumed (N3)")
+        func resumed() async throws {
+            let files = try await Files()
+            for name in ["middle", "thief"] { try files.certificates.makeKey(name) }
+            try files.certificates.issue("middle", uri: "urn:authority", isAuthority: true)
+            try files.certificates.issue("thief", uri: "raft://test/clients/read", signer: "middle")
+            let sink = MemorySink()
+            let node = try await files.startNode(tracer: RaftTracer(sink: sink, level: .info))
+            let connect =
+                "cd '\(files.certificates.path("."))' && openssl s_client -connect 127.0.0.1:\(files.metrics) "
+                + "-ign_eof -cert thief.pem -key thief.key -cert_chain middle.pem"
+            #expect(
+                system("printf 'GET /metrics HTTP/1.1\\r\\n\\r\\n' | (\(connect) -sess_out session) >/dev/null 2>&1")
+                    >= 0)
+            let output = try #require(popen("\(connect) -sess_in session </dev/null 2>/dev/null", "r"))
+            defer { pclose(output) }
+            var line = [CChar](repeating: 0, count: 256)
+            var isResumed = false
+            while !isResumed, fgets(&line, 256, output) != nil { isResumed = strncmp(line, "Reused", 6) == 0 }
+            #expect(isResumed)
+            let setting = "tls.revokedKeys=\(try files.certificates.fingerprint("middle"))"
+            node.reload { try files.configuration([setting]) }
+            #expect(
+                await eventually { sink.events(of: .clientRefused).contains { $0.message.contains("revoked key") } })
+            await node.shutdown()
+        }
+
         @Test("With an expired authority, check fails, and a node starts, so that it can load the renewed one")
         func expiredAuthority() async throws {
             let files = try await Files()
