@@ -158,7 +158,10 @@ package final class QuorumRecovery {
             let reason =
                 opened.found.lostCommits.map { "\($0); the rest of the data names no cluster" }
                 ?? "node \(configuration.id) never belonged to a cluster"
-            throw DaemonError(.failed, "\(reason): there is nothing to recover")
+            throw DaemonError(
+                .failed,
+                "\(reason): there is nothing to recover; move the directory and its mark away, and then start a new "
+                    + "node or restore a backup")
         }
         let membership = logged.membership
         for survivor in survivors where membership.slot(of: survivor.id) == nil && survivor.id != configuration.id {
