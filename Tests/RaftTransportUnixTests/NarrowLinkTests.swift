@@ -87,4 +87,23 @@ struct NarrowLinkTests {
         window.confirm(number, at: .uptimeNanoseconds(2))
         #expect(window.allowsSending)
     }
+
+    @Test("A checkpoint whose receipt is lost is repeated with a later heartbeat (N2, P4)")
+    func lostReceipt() {
+        let member = Member(id: 1, incarnation: 1)
+        var queue = OutboundQueue(urgentBytes: 1 << 20, bulkBytes: 64 << 20)
+        _ = queue.append(Samples.entries(from: member, to: member, sequence: 1, size: 100_000))
+        func firstFrame(at milliseconds: UInt64) -> (kind: UInt8?, number: UInt64?) {
+            _ = queue.append(Samples.heartbeat(from: member, to: member))
+            var buffer = ByteBuffer()
+            _ = queue.take(into: &buffer, limit: .max) { .uptimeNanoseconds(milliseconds * 1_000_000) }
+            return (buffer.getInteger(at: 8), buffer.getInteger(at: 9, endianness: .little))
+        }
+        _ = firstFrame(at: 0)
+        #expect(firstFrame(at: 50).kind == FrameKind.envelope.rawValue && !queue.hasFrame)
+        let repeated = firstFrame(at: 250)
+        #expect(repeated.kind == FrameKind.checkpoint.rawValue)
+        queue.window?.confirm(repeated.number ?? 0, at: .uptimeNanoseconds(251_000_000))
+        #expect(queue.hasFrame)
+    }
 }

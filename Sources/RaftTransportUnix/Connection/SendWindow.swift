@@ -30,6 +30,8 @@ struct SendWindow {
     /// The checkpoints without a receipt, oldest first.
     private var checkpoints: [Checkpoint] = []
     private var lastNumber: UInt64 = 0
+    /// The time when the last checkpoint was sent or repeated.
+    private var lastAsked = NIODeadline.distantPast
     /// The time of a round trip without data in the way.
     private var roundTrip = TimeAmount.zero
 
@@ -52,9 +54,18 @@ struct SendWindow {
     /// Records a checkpoint that is sent now, and returns its number.
     mutating func addCheckpoint(at now: NIODeadline) -> UInt64 {
         lastNumber += 1
+        lastAsked = now
         if lastNumber == 1 { confirmed.time = now }
         checkpoints.append(
             Checkpoint(number: lastNumber, sent: Position(bytes: sent, time: now), confirmed: confirmed))
+        return lastNumber
+    }
+
+    /// Returns the number of the last checkpoint if it must be sent again. A proxy that drops frames must not close the
+    /// window for ever (rules N2, P4).
+    mutating func checkpointToRepeat(at now: NIODeadline) -> UInt64? {
+        guard !checkpoints.isEmpty, now - lastAsked >= .milliseconds(200) else { return nil }
+        lastAsked = now
         return lastNumber
     }
 
