@@ -44,6 +44,13 @@ struct NarrowLinkTests {
             return (Double(total) / Double(seconds * bytesPerSecond), wait)
         }
 
+        /// Sends nothing for some seconds.
+        mutating func rest() {
+            for receipt in receipts { queue.window?.confirm(receipt.number, at: receipt.time) }
+            receipts = []
+            now = now + .seconds(3)
+        }
+
         private mutating func transmit(_ buffer: ByteBuffer) throws {
             var decoder = FrameDecoder(maximumLength: FrameLayout.maximumLength)
             decoder.append(buffer)
@@ -75,6 +82,15 @@ struct NarrowLinkTests {
         path.roundTrip = .milliseconds(100)
         _ = try path.run(seconds: 5)
         #expect(try path.run(seconds: 2).share > 0.85)
+    }
+
+    @Test("A window from a fast path is not used after a pause, in which the path may have become narrow (P6)")
+    func afterPause() throws {
+        var path = Path(megabits: 200, roundTrip: .milliseconds(1))
+        _ = try path.run(seconds: 1)
+        path.rest()
+        path.bytesPerSecond /= 20
+        #expect(try path.run(seconds: 1).wait < .milliseconds(50))
     }
 
     @Test("A receipt for a checkpoint that was not sent opens no window (N2)")

@@ -73,11 +73,12 @@ struct OutboundQueue {
 
     /// Moves frames into `buffer` until it holds `limit` bytes or more. Urgent ones go first, also between the pieces
     /// of a large envelope. Bulk data stays if the window is full.
-    /// - Parameter now: Returns the time. Called only for checkpoints.
+    /// - Parameter now: Returns the time. Called only if there is bulk data.
     /// - Returns: The number of envelopes that have left the queue.
     mutating func take(into buffer: inout ByteBuffer, limit: Int, now: () -> NIODeadline = { .now() }) -> Int {
         if let owedReceipt { FrameEncoder.append(.receipt, number: owedReceipt, to: &buffer) }
         owedReceipt = nil
+        if !bulk.isEmpty { window?.shrinkIfUnused(at: now()) }
         if !bulk.isEmpty, window?.allowsSending == false, let number = window?.checkpointToRepeat(at: now()) {
             FrameEncoder.append(.checkpoint, number: number, to: &buffer)
         }

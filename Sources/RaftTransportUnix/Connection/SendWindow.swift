@@ -49,6 +49,11 @@ struct SendWindow {
         return sent - confirmed.bytes >= size / 2
     }
 
+    /// Begins again with the smallest window if this one was hardly used for a second. The path may be narrower now.
+    mutating func shrinkIfUnused(at now: NIODeadline) {
+        if checkpoints.isEmpty, now > confirmed.time + .seconds(1) { size = Self.sizes.lowerBound }
+    }
+
     mutating func countSent(bytes: Int) { sent += bytes }
 
     /// Records a checkpoint that is sent now, and returns its number.
