@@ -10,6 +10,7 @@ package enum MappedFiles {
     private static let capacity = 1024
 
     /// The address and the size of each mapping; zeros for a free slot. A signal handler cannot take a lock.
+    /// Any thread may use them: the pointers never change, and each slot is atomic.
     nonisolated(unsafe) private static let addresses = makeSlots()
     nonisolated(unsafe) private static let sizes = makeSlots()
     /// The earlier action for SIGBUS. It is written once, when the handler is installed.
