@@ -11,7 +11,7 @@ PROVE := -c release --traits default,TestBuild,TLS --scratch-path .build-prove
 CHECK := .build-prove/release/raft-check
 # What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side.
 TESTS ?= IntegrationTests RaftTestingTests \
-	'Raft(Bench|Core|Client|Daemon|Files|KeyValue|Membership|Memory|StorageLMDB|TLS|Threads|Tracing|TransportUnix)Tests' \
+	'Raft(Bench|Core|Client|Daemon|Files|KeyValue|Membership|Memory|StorageLMDB|Platform|TLS|Tracing|TransportUnix)Tests' \
 	'(Examples|FileStorage)Tests'
 SEEDS ?= 1000
 ifndef FROM
@@ -79,7 +79,7 @@ sanitize: deps
 		SWIFT_RAFT_SANITIZE=1 $(SWIFT) build --build-tests --sanitize $$sanitizer \
 			$(subst .build-test,.build-$$sanitizer,$(TEST)) || exit 1; \
 		ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$$sanitizer/debug \
-			'Raft(Client|Threads)Tests' 'Raft(Files|StorageLMDB|TransportUnix)Tests' || exit 1; \
+			'Raft(Client|Platform)Tests' 'Raft(Files|StorageLMDB|TransportUnix)Tests' || exit 1; \
 	done
 
 # Attacks real nodes on their sockets, ten minutes or SECONDS long.

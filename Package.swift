@@ -84,7 +84,7 @@ let package = Package(
 
         // Leaves.
         .target(name: "RaftMembership", swiftSettings: settings),
-        .target(name: "RaftThreads", swiftSettings: settings),
+        .target(name: "RaftPlatform", swiftSettings: settings),
         .target(
             name: "RaftTracing",
             dependencies: [
@@ -95,13 +95,13 @@ let package = Package(
         .target(
             name: "RaftTracingSpans",
             dependencies: [
-                "RaftTracing", "RaftThreads", .product(name: "Tracing", package: "swift-distributed-tracing"),
+                "RaftTracing", "RaftPlatform", .product(name: "Tracing", package: "swift-distributed-tracing"),
             ],
             swiftSettings: settings),
         .target(
             name: "RaftTracingJournald",
             dependencies: [
-                "RaftTracing", "RaftThreads",
+                "RaftTracing", "RaftPlatform",
                 .target(name: "CSystemd", condition: .when(traits: ["Journald"])),
             ],
             swiftSettings: settings),
@@ -121,14 +121,14 @@ let package = Package(
         // Unix domain sockets, and what TCP needs, for transport and clients alike.
         .target(
             name: "RaftSockets",
-            dependencies: ["RaftCore", "RaftThreads", .product(name: "NIOCore", package: "swift-nio")],
+            dependencies: ["RaftCore", "RaftPlatform", .product(name: "NIOCore", package: "swift-nio")],
             swiftSettings: settings),
 
         // Certificates, and TLS for TCP connections. Without the trait, it only says that this build has no TLS.
         .target(
             name: "RaftTLS",
             dependencies: [
-                "RaftCore", "RaftMembership", "RaftTracing", "RaftThreads",
+                "RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio", condition: .when(traits: ["TLS"])),
                 .product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"])),
@@ -143,16 +143,16 @@ let package = Package(
         // One module per choice; none imports another.
         .target(
             name: "RaftMemory",
-            dependencies: ["RaftCore", "RaftMembership", "RaftTracing", "RaftThreads"],
+            dependencies: ["RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform"],
             swiftSettings: settings),
         .target(
             name: "RaftStorageLMDB",
-            dependencies: ["RaftCore", "RaftMembership", "RaftTracing", "RaftThreads", "RaftFiles", "CLMDB"],
+            dependencies: ["RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform", "RaftFiles", "CLMDB"],
             swiftSettings: settings),
         .target(
             name: "RaftTransportUnix",
             dependencies: [
-                "RaftCore", "RaftMembership", "RaftTracing", "RaftThreads", "RaftSockets", "RaftTLS", "CRaftChecksum",
+                "RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum",
             ] + nio,
             swiftSettings: settings),
         .target(
@@ -174,7 +174,7 @@ let package = Package(
             dependencies: [
                 "RaftCore", "RaftMembership", "RaftTracing", "RaftTracingJournald", "RaftTracingSpans", "RaftMemory",
                 "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftMetricsExport",
-                "RaftThreads", "RaftSockets", "RaftTLS", "RaftFiles",
+                "RaftPlatform", "RaftSockets", "RaftTLS", "RaftFiles",
                 .product(name: "CoreMetrics", package: "swift-metrics"),
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
@@ -198,7 +198,7 @@ let package = Package(
             name: "raft-bench",
             dependencies: [
                 "RaftCore", "RaftMembership", "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient",
-                "RaftKeyValue", "RaftTracing", "RaftThreads",
+                "RaftKeyValue", "RaftTracing", "RaftPlatform",
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
                 .product(name: "Logging", package: "swift-log"),
             ] + nio,
@@ -289,12 +289,12 @@ let package = Package(
             name: "RaftBenchTests",
             dependencies: ["raft-bench", .product(name: "ArgumentParser", package: "swift-argument-parser")],
             swiftSettings: settings),
-        .testTarget(name: "RaftThreadsTests", dependencies: ["RaftThreads"], swiftSettings: settings),
+        .testTarget(name: "RaftPlatformTests", dependencies: ["RaftPlatform"], swiftSettings: settings),
         .testTarget(
             name: "RaftTracingTests",
             dependencies: [
                 "TestHelpers",
-                "RaftTracing", "RaftTracingJournald", "RaftTracingSpans", "RaftThreads",
+                "RaftTracing", "RaftTracingJournald", "RaftTracingSpans", "RaftPlatform",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Tracing", package: "swift-distributed-tracing"),
             ],
@@ -344,7 +344,7 @@ let package = Package(
             dependencies: [
                 "TestHelpers",
                 "RaftDaemon", "RaftCore", "RaftMembership", "RaftTracing", "RaftKeyValue", "RaftStorageLMDB",
-                "RaftThreads", "RaftSockets", "RaftTLS", "RaftClient", "RaftTransportUnix", "RaftMemory",
+                "RaftPlatform", "RaftSockets", "RaftTLS", "RaftClient", "RaftTransportUnix", "RaftMemory",
                 "RaftMetricsExport", "RaftFiles",
                 .product(name: "NIOPosix", package: "swift-nio"),
                 .product(name: "CoreMetrics", package: "swift-metrics"),
@@ -383,7 +383,7 @@ let package = Package(
             name: "RaftTransportUnixTests",
             dependencies: [
                 "TestHelpers", "TCPTransportExample",
-                "RaftTransportUnix", "RaftCore", "RaftMembership", "RaftTracing", "RaftThreads", "RaftTesting",
+                "RaftTransportUnix", "RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform", "RaftTesting",
                 "RaftMemory", "RaftProof", "RaftSockets",
             ] + nio,
             exclude: ["Golden"],
@@ -418,7 +418,7 @@ if Context.environment["SWIFT_RAFT_PROVE"] != nil {
 // For `make sanitize` alone, which builds only these suites, and what they need.
 if Context.environment["SWIFT_RAFT_SANITIZE"] != nil {
     let suites = [
-        "RaftClientTests", "RaftFilesTests", "RaftStorageLMDBTests", "RaftThreadsTests", "RaftTransportUnixTests",
+        "RaftClientTests", "RaftFilesTests", "RaftStorageLMDBTests", "RaftPlatformTests", "RaftTransportUnixTests",
     ]
     let programs = [
         "raftd", "raft-bench", "raft-check", "CounterExample", "CounterDaemon", "FragileDaemon", "HTTPService",

@@ -1,5 +1,5 @@
 import RaftCore
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// Runs jobs on the thread that schedules them, which saves waking another one.

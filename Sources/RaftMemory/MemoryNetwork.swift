@@ -1,6 +1,6 @@
 public import RaftCore
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// A network within this process, whose nodes have addresses like `memory:NAME`.

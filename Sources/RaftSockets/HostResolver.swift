@@ -1,7 +1,7 @@
 import Glibc
 package import NIOCore
 package import RaftCore
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// Looks up host names on a thread of its own, one at a time: the C library may take many seconds. A bounded number of

@@ -1,6 +1,6 @@
 package import NIOCore
 package import RaftCore
-import RaftThreads
+import RaftPlatform
 package import RaftTracing
 import Synchronization
 

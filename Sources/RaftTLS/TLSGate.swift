@@ -3,7 +3,7 @@
     import NIOSSL
     import NIOTLS
     import RaftCore
-    import RaftThreads
+    import RaftPlatform
 
     /// The handler behind that of swift-nio-ssl. Checks who the other end is, says in one line why TLS fails, and ends
     /// connections whose certificates have expired, or were revoked or replaced.

@@ -1,5 +1,5 @@
 internal import Glibc
-internal import RaftThreads
+internal import RaftPlatform
 public import RaftTracing
 
 /// A sink that writes events to journald as structured records.

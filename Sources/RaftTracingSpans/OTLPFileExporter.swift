@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 package import RaftTracing
 
 /// An exporter that appends spans to a file in OTLP's JSON format.

@@ -1,5 +1,5 @@
 import Foundation
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 import TestHelpers
 import Testing

@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 import Testing
 

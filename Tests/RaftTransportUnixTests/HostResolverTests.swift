@@ -1,6 +1,6 @@
 import RaftCore
 import RaftSockets
-import RaftThreads
+import RaftPlatform
 import Synchronization
 import Testing
 

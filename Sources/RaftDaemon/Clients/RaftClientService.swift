@@ -1,7 +1,7 @@
 import RaftClient
 import RaftCore
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 
 /// Serves clients of a node with its `Raft`.

@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 import ServiceLifecycle
 
 /// Returns free memory to the system from time to time.

@@ -2,7 +2,7 @@ import RaftClient
 import RaftCore
 import RaftMetricsExport
 import RaftTLS
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 
 /// All metrics of a node: those of its `Raft`, its clients and its process. Can be used on any thread. It calls back on

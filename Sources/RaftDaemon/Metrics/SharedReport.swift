@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// A report that is made once for all callers that wait for it, on a separate thread. A thousand calls at the same time

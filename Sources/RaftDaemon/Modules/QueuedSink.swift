@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 
 /// A bounded queue in front of a trace sink that may block. A separate thread writes the events.

@@ -1,6 +1,6 @@
 import RaftCore
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 import Synchronization
 

@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// Sends messages to the service manager in order. Callers never wait: a thread of the node sends the messages, and

@@ -1,5 +1,5 @@
 import RaftCore
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 import Synchronization
 

@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 
 /// Keeps the transactions of an environment apart, in place of LMDB's lock file.
 ///

@@ -2,7 +2,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 import Synchronization
 

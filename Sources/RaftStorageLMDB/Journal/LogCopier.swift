@@ -1,7 +1,7 @@
 import RaftCore
 import RaftFiles
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 
 /// Copies commits from the journal to LMDB, many in one transaction (rule D9).

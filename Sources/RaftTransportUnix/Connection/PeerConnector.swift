@@ -1,7 +1,7 @@
 import NIOCore
 import RaftCore
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 
 /// Keeps this node connected to one peer: tries the peer's addresses in turn, and pauses longer after each round that
 /// failed (rule P5). Used on its event loop.

@@ -1,7 +1,7 @@
 package import NIOCore
 import NIOPosix
 package import RaftCore
-import RaftThreads
+import RaftPlatform
 
 /// Runs a node on one event loop: sockets and driver share its thread, so that messages need no change of thread.
 package final class EventLoopEnvironment: RuntimeEnvironment {

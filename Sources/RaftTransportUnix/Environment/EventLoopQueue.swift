@@ -1,7 +1,7 @@
 import NIOCore
 import NIOPosix
 import RaftCore
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// Runs jobs on an event loop, soon or at a given time.

@@ -1,5 +1,5 @@
 import RaftCore
-import RaftThreads
+import RaftPlatform
 
 /// A queue with a thread of its own, whose jobs may block.
 struct WorkerQueue: SerialQueue {

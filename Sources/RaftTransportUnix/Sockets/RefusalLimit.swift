@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 
 /// Limits the number of refused connections that are traced, so that other processes cannot fill the journal.
 package struct RefusalLimit {

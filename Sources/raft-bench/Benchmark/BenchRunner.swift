@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 
 /// The runner of single benchmarks.
 struct BenchRunner: Sendable {

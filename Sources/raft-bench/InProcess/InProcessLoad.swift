@@ -1,5 +1,5 @@
 import RaftCore
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// The clients of a cluster in this process. Each is a task that sends one operation at a time to the leader.

@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 
 /// Measurements of basic operations of this machine.
 enum MachineProbes {

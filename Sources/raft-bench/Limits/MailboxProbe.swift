@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// A measurement of the throughput that clients in one process could reach without consensus.

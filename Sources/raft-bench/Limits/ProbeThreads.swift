@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// Functions that run blocking measurements on separate threads.

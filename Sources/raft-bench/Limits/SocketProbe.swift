@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 
 /// A measurement of the round trip between two threads over a stream socket.
 struct SocketProbe: Sendable {

@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// A measurement of durable writes while all nodes of a cluster write to the same disk.

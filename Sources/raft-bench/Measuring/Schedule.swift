@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 
 /// The times at which a benchmark starts to measure and ends. Each client compares the clock with them.
 struct Schedule: Hashable, Sendable {

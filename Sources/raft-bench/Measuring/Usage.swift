@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 
 /// The resources that were used during a measurement.
 struct Usage: Hashable, Sendable {

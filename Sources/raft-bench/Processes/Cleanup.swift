@@ -1,6 +1,6 @@
 import Foundation
 import Glibc
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// The processes and temporary directories of this program, which are removed when it ends, also by a signal.

@@ -2,7 +2,7 @@ import NIOCore
 import RaftClient
 import RaftCore
 import RaftKeyValue
-import RaftThreads
+import RaftPlatform
 
 /// The clients of a cluster of processes.
 ///

@@ -3,7 +3,7 @@ import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 
 /// A run of a scenario on a cluster that was started for it.
 struct ScenarioRun: Sendable {

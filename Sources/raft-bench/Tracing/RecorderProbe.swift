@@ -1,6 +1,6 @@
 import Glibc
 import RaftTracing
-import RaftThreads
+import RaftPlatform
 
 /// A measurement of the time that an event takes in the flight recorder.
 ///

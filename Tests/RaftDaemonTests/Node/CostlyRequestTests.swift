@@ -3,7 +3,7 @@ import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership
-import RaftThreads
+import RaftPlatform
 import RaftTracing
 import Synchronization
 import Testing

@@ -1,7 +1,7 @@
 import Glibc
 import RaftCore
 import RaftSockets
-import RaftThreads
+import RaftPlatform
 import RaftTransportUnix
 import Synchronization
 

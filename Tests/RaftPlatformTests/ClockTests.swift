@@ -1,4 +1,4 @@
-import RaftThreads
+import RaftPlatform
 import Testing
 
 @Suite("Clocks and randomness")

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import RaftThreads
+@testable import RaftPlatform
 
 @Suite("Timers fire once, in order, and not before their time")
 struct AlarmThreadTests {

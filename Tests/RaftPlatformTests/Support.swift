@@ -1,5 +1,5 @@
 import Glibc
-import RaftThreads
+import RaftPlatform
 import Synchronization
 
 /// A list to which any thread can append.
