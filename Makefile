@@ -52,7 +52,8 @@ test: deps
 # packages that `raftd new` writes. What takes one core goes side by side with what is built.
 prove: deps
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@SWIFT_RAFT_PROVE=1 $(SWIFT) build --build-tests $(PROVE) -Xswiftc -enable-testing
+	@SWIFT_RAFT_ONLY="ProofTests IntegrationTests RaftTLSTests raft-check raft-bench CounterDaemon FragileDaemon StockDaemon" \
+		$(SWIFT) build --build-tests $(PROVE) -Xswiftc -enable-testing
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations sanitize
 	@RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 scripts/run-tests.sh .build-prove/release ProofTests RaftTLSTests \
 		'RealProcesses/(Scenario|TLS)Tests'
@@ -76,7 +77,8 @@ simulations:
 # for: that needs rights that a container does not give.
 sanitize: deps
 	@for sanitizer in thread address; do \
-		SWIFT_RAFT_SANITIZE=1 $(SWIFT) build --build-tests --sanitize $$sanitizer \
+		SWIFT_RAFT_ONLY="RaftClientTests RaftFilesTests RaftStorageLMDBTests RaftPlatformTests RaftTransportUnixTests" \
+		$(SWIFT) build --build-tests --sanitize $$sanitizer -Xswiftc -DSANITIZED \
 			$(subst .build-test,.build-$$sanitizer,$(TEST)) || exit 1; \
 		ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$$sanitizer/debug \
 			'Raft(Client|Platform)Tests' 'Raft(Files|StorageLMDB|TransportUnix)Tests' || exit 1; \
@@ -153,8 +155,8 @@ bench: release
 
 lint:
 	@$(SWIFT) format lint --strict --configuration .swift-format --recursive Package.swift \
-		$(wildcard Sources Plugins Examples Tests)
-	@scripts/check-module-boundaries.sh
+		$(wildcard Sources Plugins Tools Examples Tests)
+	@scripts/check-structure.py
 	@scripts/check-words.sh
 	@! grep -nP 'environment\["(?!SWIFT_RAFT_)' Package.swift || \
 		{ echo "Package.swift also runs in the builds of users: begin its variables with SWIFT_RAFT_"; exit 1; }

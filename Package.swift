@@ -7,6 +7,147 @@ let settings: [SwiftSetting] = [
     .enableUpcomingFeature("InternalImportsByDefault"),
 ]
 
+// MARK: Dependencies
+
+let core: [Target.Dependency] = ["RaftCore", "RaftMembership", "RaftTracing"]
+let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
+let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
+let nioHTTP1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
+let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
+let nioSSL: [Target.Dependency] = [
+    .product(name: "NIOEmbedded", package: "swift-nio", condition: .when(traits: ["TLS"])),
+    .product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"])),
+    .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
+]
+let sockets: [Target.Dependency] = ["RaftSockets", "RaftTLS", nioCore, nioPosix]
+let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
+let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
+let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
+let metricsTestKit = Target.Dependency.product(name: "MetricsTestKit", package: "swift-metrics")
+let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
+let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
+let yams = Target.Dependency.product(name: "Yams", package: "Yams")
+
+// MARK: What users import or run
+
+let sources: [Target] = [
+    // Consensus.
+    module("RaftMembership"),
+    module("RaftCore", ["RaftMembership", "RaftTracing"], c: "CRaftChecksum"),
+    .target(name: "CRaftChecksum", path: "Sources/RaftCore/CRaftChecksum"),
+
+    // Storage.
+    module("RaftFiles", core),
+    module("RaftMemory", core + ["RaftPlatform"]),
+    module("RaftStorageLMDB", core + ["RaftPlatform", "RaftFiles"], c: "CLMDB"),
+    .systemLibrary(
+        name: "CLMDB", path: "Sources/RaftStorageLMDB/CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
+
+    // Network.
+    module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum"]),
+    module("RaftSockets", ["RaftCore", "RaftPlatform", nioCore]),
+    module("RaftTLS", core + ["RaftPlatform", nioCore] + nioSSL),
+
+    // Observation.
+    module("RaftTracing", [logging, tracing]),
+    module("RaftTracingSpans", ["RaftTracing", "RaftPlatform", tracing]),
+    module("RaftTracingJournald", ["RaftTracing", "RaftPlatform"], c: "CSystemd", if: "Journald"),
+    .systemLibrary(
+        name: "CSystemd", path: "Sources/RaftTracingJournald/CSystemd", pkgConfig: "libsystemd",
+        providers: [.apt(["libsystemd-dev"])]),
+    module("RaftMetricsExport", ["RaftCore", "RaftMembership", metrics]),
+
+    // The client, the composition root, and the programs.
+    module("RaftClient", core + sockets + ["CRaftChecksum"]),
+    module(
+        "RaftDaemon",
+        core + sockets + [
+            "RaftTracingJournald", "RaftTracingSpans", "RaftMetricsExport", "RaftMemory", "RaftFiles",
+            "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
+            metrics, arguments, lifecycle, signals, logging, yams,
+        ]),
+    program("raftd", ["RaftDaemon"]),
+    program("raftctl", core + ["RaftClient", "RaftKeyValue", "RaftTracingSpans", arguments]),
+
+    // Threads, clocks and random numbers.
+    module("RaftPlatform"),
+
+    // For tests, ours and those of users.
+    module("RaftTesting", core + ["RaftMemory", "CRaftChecksum", lifecycle, logging]),
+    module("RaftCrashRecorder", ["RaftTesting"], c: "CRaftCrashRecorder"),
+    .target(name: "CRaftCrashRecorder", path: "Sources/RaftCrashRecorder/CRaftCrashRecorder"),
+
+    // Plugins.
+    plugin("RaftKeyValue", ["RaftCore", "RaftMembership"], in: "Plugins/KeyValue"),
+]
+
+/// The modules that only other modules of this package import.
+let hidden = ["RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum", "CRaftCrashRecorder"]
+
+// MARK: What only developers build
+
+let development: [Target] = [
+    // Tools.
+    module("RaftProof", ["RaftTesting", "RaftCore", "RaftMembership"], in: "Tools/RaftProof"),
+    program(
+        "raft-check",
+        core + [
+            "RaftProof", "RaftTesting", "RaftClient", "RaftKeyValue", "RaftTransportUnix", "RaftSockets",
+            "CRaftChecksum", arguments, nioCore,
+        ], in: "Tools/raft-check"),
+    program(
+        "raft-bench",
+        core + [
+            "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
+            arguments, logging, nioCore, nioPosix,
+        ], in: "Tools/raft-bench"),
+
+    // The code of the README and of the guides.
+    example("CounterExample", ["RaftCore", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Counter"),
+    example("CounterDaemon", ["RaftDaemon"], in: "Examples/CounterDaemon"),
+    example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
+    example(
+        "HTTPService",
+        core + [
+            "RaftMetricsExport", "RaftStorageLMDB", "RaftTransportUnix", nioCore, nioPosix, nioHTTP1, lifecycle,
+            logging,
+        ], in: "Examples/HTTPService"),
+    exampleModule(
+        "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
+    exampleModule(
+        "TCPTransportExample", ["RaftCore", "RaftTransportUnix", nioCore, nioPosix], in: "Examples/TCPTransport"),
+
+    // Tests. They also import what their dependencies import.
+    module("TestHelpers", [nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
+    example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
+    tests("RaftMembershipTests", ["RaftMembership"]),
+    tests("RaftCoreTests", ["RaftCore", "RaftMemory", "RaftTracingSpans"]),
+    tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
+    tests("RaftMemoryTests", ["RaftMemory", "RaftTracingSpans"]),
+    tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
+    tests(
+        "RaftTransportUnixTests", ["RaftTransportUnix", "TCPTransportExample", "RaftProof", "TestHelpers"],
+        exclude: ["Golden"]),
+    tests("RaftTLSTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers"]),
+    tests("RaftTracingTests", ["RaftTracingJournald", "RaftTracingSpans", "TestHelpers"]),
+    tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
+    tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "TestHelpers", metricsTestKit]),
+    tests("RaftPlatformTests", ["RaftPlatform"]),
+    tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"], exclude: ["Data"]),
+    tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting"]),
+    tests("RaftBenchTests", ["raft-bench"]),
+    .testTarget(name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder"], packageAccess: false),
+    tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftTesting", "TestHelpers"]),
+    tests(
+        "IntegrationTests",
+        ["RaftClient", "RaftKeyValue", "RaftTesting", "RaftStorageLMDB", "RaftTransportUnix", "TestHelpers"],
+        exclude: ["Faults"]),
+    tests("ProofTests", ["RaftProof"]),
+]
+
+// MARK: The package
+
 /// The lowest level of swift-log's records that are compiled in. If several traits are enabled, the most restrictive
 /// one applies.
 let maxLogLevels: Set<Package.Dependency.Trait> = [
@@ -19,34 +160,17 @@ let maxLogLevels: Set<Package.Dependency.Trait> = [
     .trait(name: "MaxLogLevelNone", condition: .when(traits: ["MaxTraceLevelNone"])),
 ]
 
-let nio: [Target.Dependency] = [
-    .product(name: "NIOCore", package: "swift-nio"),
-    .product(name: "NIOPosix", package: "swift-nio"),
-]
+/// The development targets to build, such as `SWIFT_RAFT_ONLY="ProofTests raft-check"`; all if it is not set.
+///
+/// SwiftPM can only build all tests or none, and the builds in release and with a sanitizer need few of them.
+let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(String.init)
 
 let package = Package(
     name: "swift-raft",
-    products: [
-        .library(name: "RaftMembership", targets: ["RaftMembership"]),
-        .library(name: "RaftTracing", targets: ["RaftTracing"]),
-        .library(name: "RaftTracingSpans", targets: ["RaftTracingSpans"]),
-        .library(name: "RaftTracingJournald", targets: ["RaftTracingJournald"]),
-        .library(name: "RaftCore", targets: ["RaftCore"]),
-        .library(name: "RaftMetricsExport", targets: ["RaftMetricsExport"]),
-        .library(name: "RaftMemory", targets: ["RaftMemory"]),
-        .library(name: "RaftFiles", targets: ["RaftFiles"]),
-        .library(name: "RaftStorageLMDB", targets: ["RaftStorageLMDB"]),
-        .library(name: "RaftTransportUnix", targets: ["RaftTransportUnix"]),
-        .library(name: "RaftClient", targets: ["RaftClient"]),
-        .library(name: "RaftDaemon", targets: ["RaftDaemon"]),
-        .library(name: "RaftKeyValue", targets: ["RaftKeyValue"]),
-        .executable(name: "raftd", targets: ["raftd"]),
-        .executable(name: "raftctl", targets: ["raftctl"]),
-        .executable(name: "raft-bench", targets: ["raft-bench"]),
-        .library(name: "RaftTesting", targets: ["RaftTesting"]),
-        .library(name: "RaftCrashRecorder", targets: ["RaftCrashRecorder"]),
-        .executable(name: "raft-check", targets: ["raft-check"]),
-    ],
+    products: sources.filter { $0.type != .system && !hidden.contains($0.name) }.map {
+        $0.type == .executable
+            ? .executable(name: $0.name, targets: [$0.name]) : .library(name: $0.name, targets: [$0.name])
+    },
     traits: [
         .trait(name: "Journald", description: "Writes trace records to journald; needs libsystemd."),
         .trait(
@@ -75,361 +199,42 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.0"),
     ],
-    targets: [
-        // System libraries and C.
-        .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
-        .systemLibrary(name: "CSystemd", pkgConfig: "libsystemd", providers: [.apt(["libsystemd-dev"])]),
-        .target(name: "CRaftChecksum"),
-        .target(name: "CRaftCrashRecorder"),
-
-        // Leaves.
-        .target(name: "RaftMembership", swiftSettings: settings),
-        .target(name: "RaftPlatform", swiftSettings: settings),
-        .target(
-            name: "RaftTracing",
-            dependencies: [
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "RaftTracingSpans",
-            dependencies: [
-                "RaftTracing", "RaftPlatform", .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ],
-            swiftSettings: settings),
-        .target(
-            name: "RaftTracingJournald",
-            dependencies: [
-                "RaftTracing", "RaftPlatform",
-                .target(name: "CSystemd", condition: .when(traits: ["Journald"])),
-            ],
-            swiftSettings: settings),
-
-        // Consensus.
-        .target(
-            name: "RaftCore",
-            dependencies: ["RaftMembership", "RaftTracing", "CRaftChecksum"],
-            swiftSettings: settings),
-
-        // What nodes publish: for embedders of `Raft` too, who pay for it only when they link it.
-        .target(
-            name: "RaftMetricsExport",
-            dependencies: ["RaftCore", "RaftMembership", .product(name: "CoreMetrics", package: "swift-metrics")],
-            swiftSettings: settings),
-
-        // Unix domain sockets, and what TCP needs, for transport and clients alike.
-        .target(
-            name: "RaftSockets",
-            dependencies: ["RaftCore", "RaftPlatform", .product(name: "NIOCore", package: "swift-nio")],
-            swiftSettings: settings),
-
-        // Certificates, and TLS for TCP connections. Without the trait, it only says that this build has no TLS.
-        .target(
-            name: "RaftTLS",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOEmbedded", package: "swift-nio", condition: .when(traits: ["TLS"])),
-                .product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"])),
-                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
-            ],
-            swiftSettings: settings),
-
-        // For durable storages: the data directory, the mark, bodies of snapshots, and a file of records.
-        .target(
-            name: "RaftFiles", dependencies: ["RaftCore", "RaftMembership", "RaftTracing"], swiftSettings: settings),
-
-        // One module per choice; none imports another.
-        .target(
-            name: "RaftMemory",
-            dependencies: ["RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform"],
-            swiftSettings: settings),
-        .target(
-            name: "RaftStorageLMDB",
-            dependencies: ["RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform", "RaftFiles", "CLMDB"],
-            swiftSettings: settings),
-        .target(
-            name: "RaftTransportUnix",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum",
-            ] + nio,
-            swiftSettings: settings),
-        .target(
-            name: "RaftKeyValue",
-            dependencies: ["RaftCore", "RaftMembership"],
-            path: "Plugins/KeyValue",
-            packageAccess: false,
-            swiftSettings: settings),
-        .target(
-            name: "RaftClient",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftTracing", "RaftSockets", "RaftTLS", "CRaftChecksum",
-            ] + nio,
-            swiftSettings: settings),
-
-        // Composition root and programs.
-        .target(
-            name: "RaftDaemon",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftTracing", "RaftTracingJournald", "RaftTracingSpans", "RaftMemory",
-                "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftMetricsExport",
-                "RaftPlatform", "RaftSockets", "RaftTLS", "RaftFiles",
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "Yams", package: "Yams"),
-            ] + nio,
-            swiftSettings: settings),
-        .executableTarget(
-            name: "raftd",
-            dependencies: ["RaftDaemon"],
-            swiftSettings: settings),
-        .executableTarget(
-            name: "raftctl",
-            dependencies: [
-                "RaftClient", "RaftKeyValue", "RaftCore", "RaftMembership", "RaftTracing", "RaftTracingSpans",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ],
-            swiftSettings: settings),
-        .executableTarget(
-            name: "raft-bench",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient",
-                "RaftKeyValue", "RaftTracing", "RaftPlatform",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "Logging", package: "swift-log"),
-            ] + nio,
-            swiftSettings: settings),
-
-        // Simulation, history checkers and conformance suites, for this package's tests and for users.
-        .target(
-            name: "RaftTesting",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftTracing", "RaftMemory", "CRaftChecksum",
-                // Gateways are services.
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: settings),
-        // The model checker, and by what each broken rule is noticed: for this package alone.
-        .target(
-            name: "RaftProof", dependencies: ["RaftTesting", "RaftCore", "RaftMembership"], swiftSettings: settings),
-        // For test executables alone: it stands before libc.
-        .target(
-            name: "RaftCrashRecorder",
-            dependencies: ["RaftTesting", "CRaftCrashRecorder"],
-            swiftSettings: settings),
-        .executableTarget(
-            name: "raft-check",
-            dependencies: [
-                "RaftProof", "RaftTesting", "RaftCore", "RaftMembership", "RaftTracing", "RaftClient", "RaftKeyValue",
-                "RaftTransportUnix", "RaftSockets", "CRaftChecksum",
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-                .product(name: "NIOCore", package: "swift-nio"),
-            ],
-            swiftSettings: settings),
-
-        // Tests.
-        .target(
-            name: "TestHelpers", dependencies: [.product(name: "NIOHTTP1", package: "swift-nio")] + nio,
-            path: "Tests/Support",
-            swiftSettings: settings),
-        .testTarget(name: "RaftMembershipTests", dependencies: ["RaftMembership"], swiftSettings: settings),
-        // The README's example, built with everything else.
-        .executableTarget(
-            name: "CounterExample",
-            dependencies: ["RaftCore", "RaftStorageLMDB", "RaftTransportUnix"],
-            path: "Examples/Counter"),
-        // A daemon with a machine of its own: the code of the guide "A daemon of your own".
-        .executableTarget(
-            name: "CounterDaemon", dependencies: ["RaftDaemon"], path: "Examples/CounterDaemon", packageAccess: false),
-        // The same daemon with a mistake, for a test of IntegrationTests.
-        .executableTarget(
-            name: "FragileDaemon", dependencies: ["RaftDaemon"], path: "Tests/FragileDaemon", packageAccess: false),
-        // A machine in three releases: the code of the guide "Changing a machine".
-        .executableTarget(
-            name: "StockDaemon", dependencies: ["RaftDaemon"], path: "Examples/StockDaemon", packageAccess: false),
-        // Three processes that embed `Raft`: the code of the guide "Embedding".
-        .executableTarget(
-            name: "HTTPService",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftMetricsExport", "RaftStorageLMDB", "RaftTracing",
-                "RaftTransportUnix",
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "Logging", package: "swift-log"),
-            ] + nio,
-            path: "Examples/HTTPService",
-            packageAccess: false),
-        // The storage of the guide "Writing a storage", and its test: they see only what is public.
-        .target(
-            name: "FileStorage", dependencies: ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"],
-            path: "Examples/FileStorage",
-            packageAccess: false),
-        .testTarget(
-            name: "FileStorageTests",
-            dependencies: ["FileStorage", "RaftFiles", "RaftCore", "RaftTesting", "RaftCrashRecorder"],
-            packageAccess: false),
-
-        // The code of the guides, and the example HTTPService.
-        .testTarget(
-            name: "ExamplesTests",
-            dependencies: [
-                "TestHelpers", "HTTPService", "FileStorage", "StockDaemon",
-                "RaftDaemon", "RaftCore", "RaftMembership", "RaftTesting",
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftBenchTests",
-            dependencies: ["raft-bench", .product(name: "ArgumentParser", package: "swift-argument-parser")],
-            swiftSettings: settings),
-        .testTarget(name: "RaftPlatformTests", dependencies: ["RaftPlatform"], swiftSettings: settings),
-        .testTarget(
-            name: "RaftTracingTests",
-            dependencies: [
-                "TestHelpers",
-                "RaftTracing", "RaftTracingJournald", "RaftTracingSpans", "RaftPlatform",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftFilesTests",
-            dependencies: [
-                "RaftFiles", "FileStorage", "RaftCore", "RaftMembership", "RaftMemory", "RaftTesting",
-                "RaftCrashRecorder",
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftStorageLMDBTests",
-            dependencies: [
-                "RaftStorageLMDB", "RaftFiles", "RaftCore", "RaftMembership", "RaftTracing", "RaftTesting",
-                "RaftCrashRecorder", "RaftProof", "CRaftChecksum", "TestHelpers",
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftCoreTests",
-            dependencies: [
-                "RaftCore", "RaftMembership", "RaftMemory", "RaftTracing", "RaftTracingSpans", "CRaftChecksum",
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftTestingTests",
-            dependencies: [
-                "RaftTesting", "RaftProof", "RaftCrashRecorder", "RaftCore", "RaftMembership", "RaftMemory",
-                "RaftTracing", "FileStorage", "TestHelpers",
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ],
-            exclude: ["Data"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftMemoryTests",
-            dependencies: [
-                "RaftMemory", "RaftCore", "RaftMembership", "RaftTracing", "RaftTracingSpans",
-                .product(name: "Tracing", package: "swift-distributed-tracing"),
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftKeyValueTests",
-            dependencies: ["RaftKeyValue", "RaftCore", "RaftMembership", "RaftTesting"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftDaemonTests",
-            dependencies: [
-                "TestHelpers",
-                "RaftDaemon", "RaftCore", "RaftMembership", "RaftTracing", "RaftKeyValue", "RaftStorageLMDB",
-                "RaftPlatform", "RaftSockets", "RaftTLS", "RaftClient", "RaftTransportUnix", "RaftMemory",
-                "RaftMetricsExport", "RaftFiles",
-                .product(name: "NIOPosix", package: "swift-nio"),
-                .product(name: "CoreMetrics", package: "swift-metrics"),
-                .product(name: "MetricsTestKit", package: "swift-metrics"),
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-                .product(name: "Logging", package: "swift-log"),
-            ],
-            swiftSettings: settings),
-        .testTarget(
-            name: "IntegrationTests",
-            dependencies: [
-                "TestHelpers",
-                "RaftClient", "RaftCore", "RaftMembership", "RaftKeyValue", "RaftTesting", "RaftStorageLMDB",
-                "RaftTransportUnix", "RaftSockets", "RaftTLS", "RaftTracing",
-                .product(name: "NIOHTTP1", package: "swift-nio"),
-            ],
-            exclude: ["Faults"],
-            swiftSettings: settings),
-        // The code of the guide "Writing a transport". Sees the public interface only, like the package of a user.
-        .target(
-            name: "TCPTransportExample",
-            dependencies: ["RaftCore", "RaftTransportUnix"] + nio,
-            path: "Examples/TCPTransport",
-            packageAccess: false,
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftTLSTests",
-            dependencies: [
-                "TestHelpers",
-                "RaftTLS", "RaftTransportUnix", "RaftClient", "RaftDaemon", "RaftKeyValue", "RaftCore",
-                "RaftMembership", "RaftTracing", "RaftTesting",
-                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
-            ] + nio,
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftTransportUnixTests",
-            dependencies: [
-                "TestHelpers", "TCPTransportExample",
-                "RaftTransportUnix", "RaftCore", "RaftMembership", "RaftTracing", "RaftPlatform", "RaftTesting",
-                "RaftMemory", "RaftProof", "RaftSockets",
-            ] + nio,
-            exclude: ["Golden"],
-            swiftSettings: settings),
-        .testTarget(
-            name: "RaftClientTests",
-            dependencies: [
-                "TestHelpers",
-                "RaftClient", "RaftDaemon", "RaftTransportUnix", "RaftCore", "RaftMembership", "RaftTracing",
-                "RaftTracingSpans", "RaftKeyValue", "RaftMetricsExport", "RaftSockets", "RaftTLS", "CRaftChecksum",
-                "raftctl",
-                .product(name: "Tracing", package: "swift-distributed-tracing"),
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ] + nio,
-            exclude: ["Golden"],
-            swiftSettings: settings),
-    ],
+    targets: sources + development.filter { $0.type == .regular || only?.contains($0.name) ?? true },
     swiftLanguageModes: [.v6]
 )
 
-// For `make prove` alone, which builds only these tests, in release.
-if Context.environment["SWIFT_RAFT_PROVE"] != nil {
-    package.targets.removeAll { $0.type == .test && !["IntegrationTests", "RaftTLSTests"].contains($0.name) }
-    package.targets.append(
-        .testTarget(
-            name: "ProofTests",
-            dependencies: ["RaftProof", "RaftTesting", "RaftCore", "RaftMembership", "RaftMemory", "RaftTracing"],
-            swiftSettings: settings))
+// MARK: Kinds of targets
+
+@MainActor func module(_ name: String, _ dependencies: [Target.Dependency] = [], in path: String? = nil) -> Target {
+    .target(name: name, dependencies: dependencies, path: path, swiftSettings: settings)
 }
 
-// For `make sanitize` alone, which builds only these suites, and what they need.
-if Context.environment["SWIFT_RAFT_SANITIZE"] != nil {
-    let suites = [
-        "RaftClientTests", "RaftFilesTests", "RaftStorageLMDBTests", "RaftPlatformTests", "RaftTransportUnixTests",
-    ]
-    let programs = [
-        "raftd", "raft-bench", "raft-check", "CounterExample", "CounterDaemon", "FragileDaemon", "HTTPService",
-        "StockDaemon",
-    ]
-    package.products = []
-    package.targets.removeAll { $0.type == .test ? !suites.contains($0.name) : programs.contains($0.name) }
-    for target in package.targets where target.type == .test { target.swiftSettings?.append(.define("SANITIZED")) }
+/// Returns a module with a C target in its folder.
+@MainActor func module(_ name: String, _ dependencies: [Target.Dependency], c: String, if trait: String? = nil)
+    -> Target
+{
+    let library = Target.Dependency.target(name: c, condition: trait.flatMap { .when(traits: [$0]) })
+    return .target(name: name, dependencies: dependencies + [library], exclude: [c], swiftSettings: settings)
 }
 
-// Only for `make docs`. Users of the package do not need this dependency.
-if Context.environment["SWIFT_RAFT_DOCS"] != nil {
-    package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.4.0"))
+@MainActor func program(_ name: String, _ dependencies: [Target.Dependency], in path: String? = nil) -> Target {
+    .executableTarget(name: name, dependencies: dependencies, path: path, swiftSettings: settings)
+}
+
+@MainActor func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+    .testTarget(name: name, dependencies: dependencies, exclude: exclude, swiftSettings: settings)
+}
+
+// Plugins and examples see only the public API, like the package of a user.
+
+@MainActor func plugin(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {
+    .target(name: name, dependencies: dependencies, path: path, packageAccess: false, swiftSettings: settings)
+}
+
+func exampleModule(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {
+    .target(name: name, dependencies: dependencies, path: path, packageAccess: false)
+}
+
+func example(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {
+    .executableTarget(name: name, dependencies: dependencies, path: path, packageAccess: false)
 }

@@ -5,7 +5,7 @@
 #
 # usage: scripts/check-words.sh [PATH…]    files or directories; by default all of the repository's sources and pages
 set -euo pipefail
-[ $# -gt 0 ] || { cd "$(dirname "$0")/.."; set -- *.md Documentation.docc Package.swift Sources Plugins Examples Tests scripts packaging; }
+[ $# -gt 0 ] || { cd "$(dirname "$0")/.."; set -- *.md Documentation.docc Package.swift Sources Plugins Tools Examples Tests scripts packaging; }
 
 find "$@" -name '.build*' -prune -o \( -name '*.swift' -o -name '*.md' -o -name '*.sh' \) -type f -print0 |
 LC_ALL=C sort -z | LC_ALL=C xargs -0 awk '

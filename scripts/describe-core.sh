@@ -54,6 +54,6 @@ awk -F '\t' 'FNR == 1 { sign = sign ? 1 : -1 } { calls[$3] += sign * $1 }
     END { for (name in calls) if (calls[name] >= 200) print name }' "$work/few" "$work/many" >"$work/entered"
 nm .build/debug/raft-bench | awk 'NR == FNR { entered[$0]; next } $3 in entered { print $1 }' "$work/entered" - |
     addr2line -e .build/debug/raft-bench |
-    sed -n '\|/Sources/raft-bench/|d; s|.*/Sources/\(.*\.swift\):.*|\1|p' | LC_ALL=C sort -u >"$work/files"
+    sed -n '\|/Tools/|d; s|.*/Sources/\(.*\.swift\):.*|\1|p' | LC_ALL=C sort -u >"$work/files"
 echo "files that a write passes through: $(wc -l <"$work/files")"
 sed 's/^/      /' "$work/files"

@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+"""Checks that each module imports only its dependencies in Package.swift. The compiler does not check this reliably.
+
+Prints each forbidden import as FILE:LINE, and exits with 1 if there is one.
+"""
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+# The modules that all modules may import.
+SYSTEM = {"Swift", "Synchronization", "Glibc", "_Concurrency", "Builtin", "Dispatch"}
+# The modules that may import Foundation. Others do not, because it is large.
+FOUNDATION = {"RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check"}
+
+IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
+failures = []
+
+
+def code(file):
+    """Returns the text of a Swift file without comments and multi-line strings, but with all its lines."""
+    return re.sub(r'""".*?"""|/\*.*?\*/|//[^\n]*', lambda m: "\n" * m[0].count("\n"), file.read_text(), flags=re.S)
+
+
+def refuse(folder, pattern, reason):
+    """Reports each match of `pattern` below `folder` for which `reason` returns a text."""
+    for file in sorted(Path(folder).rglob("*.swift")):
+        text = code(file)
+        for match in re.finditer(pattern, text, re.M):
+            if why := reason(match, file):
+                failures.append(f"{file}:{text.count(chr(10), 0, match.start()) + 1}: {why}")
+
+
+def check_imports(target):
+    name = target["name"]
+    allowed = SYSTEM | {next(iter(dependency.values()))[0] for dependency in target["dependencies"]}
+    if name in FOUNDATION:
+        allowed |= {"Foundation", "FoundationEssentials"}
+    folder = target.get("path") or f"Sources/{name}"
+    if not folder.startswith(("Tests", "Examples")):
+        refuse(folder, IMPORT, lambda m, _: m[1] not in allowed and f"{name} must not import {m[1]}: see Package.swift")
+
+
+os.chdir(Path(__file__).parent.parent)
+manifest = subprocess.run(["swift", "package", "dump-package"], stdout=subprocess.PIPE, check=True).stdout
+for target in json.loads(manifest)["targets"]:
+    if target["type"] != "test":
+        check_imports(target)
+sys.exit("\n".join(failures) or None)
