@@ -14,7 +14,7 @@ public struct LMDBOptions: Sendable {
     public var reserve = 64 << 20
     /// The size of the journal, in bytes, but at most a 32nd of the disk. With a journal, a commit costs one sync
     /// instead of two. Zero for none.
-    public var journalBytes = 16 << 20
+    public var writeAheadLogBytes = 16 << 20
     /// The maximum number of Raft groups in the environment.
     public var maximumGroups = 64
     /// The maximum number of purged entries that one commit removes. Later commits and the next start remove the rest.
@@ -41,11 +41,11 @@ public struct LMDBOptions: Sendable {
     var copyStep: UInt64?
 
     /// Returns the number of blocks of a journal in `directory`, or 0 for none.
-    func journalBlocks(in directory: DataDirectory) -> Int {
-        guard journalBytes > 0 else { return 0 }
+    func writeAheadLogBlocks(in directory: DataDirectory) -> Int {
+        guard writeAheadLogBytes > 0 else { return 0 }
         var system = statvfs()
         let capacity = statvfs(directory.path, &system) == 0 ? Int(system.f_blocks) * Int(system.f_frsize) : .max
-        return max(16, min(journalBytes, capacity / 32) / Journal.blockSize)
+        return max(16, min(writeAheadLogBytes, capacity / 32) / WriteAheadLog.blockSize)
     }
 
     enum FaultPoint: Sendable {

@@ -46,7 +46,7 @@ final class LMDBStorage: CompleteStorage {
     /// Whether the last commit has purged entries.
     let hasPurged = Atomic(false)
     /// The note about the journal that was there at the start.
-    let journalNote: JournalNote?
+    let writeAheadLogNote: WriteAheadLogNote?
     /// Whether the environment is a verified copy, because a write to the former one had failed.
     let wasRepaired: Bool
     /// Whether the data is opened to begin a new cluster, so that damage does not keep it from being read.
@@ -71,8 +71,8 @@ final class LMDBStorage: CompleteStorage {
         disk = Mutex(
             DiskReserve(
                 descriptor: environment.descriptor, fileSize: Int(size), usedBytes: environment.usedBytes))
-        journalNote = try directory.translating {
-            try environment.read { try GroupReader($0, path: environment.path).journalNote() }
+        writeAheadLogNote = try directory.translating {
+            try environment.read { try GroupReader($0, path: environment.path).writeAheadLogNote() }
         }
         state = Mutex(State(environment: environment, groups: groups))
         tracer.info(

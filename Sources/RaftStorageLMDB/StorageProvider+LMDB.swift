@@ -23,7 +23,7 @@ extension StorageProvider {
         durable(in: directory, mark: mark, broken: options.broken) { directory, context in
             let lmdb = try LMDBStorage(
                 in: DataDirectory(directory), context: context, tracer: tracer ?? context.tracer, options: options)
-            return try JournaledStorage.open(lmdb, options: options)
+            return try WriteAheadLogStorage.open(lmdb, options: options)
         }
     }
 }

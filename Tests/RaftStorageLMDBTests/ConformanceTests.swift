@@ -11,7 +11,7 @@ struct ConformanceTests {
     /// Returns the suite for a storage that breaks at most one rule.
     /// - Parameter isShort: Whether to crash only in the first commit. That misses some broken rules.
     static func suite(
-        _ broken: MutationSwitch = MutationSwitch(), withJournal: Bool, isShort: Bool = false
+        _ broken: MutationSwitch = MutationSwitch(), withWriteAheadLog: Bool, isShort: Bool = false
     ) -> StorageConformance {
         var options = StorageConformanceOptions()
         options.recorder = .systemCalls
@@ -28,7 +28,7 @@ struct ConformanceTests {
             options.initialMapSize = 1 << 20
             options.reserve = 1 << 18
             // Some crashes then come while commits are only in the journal, and others while they are copied.
-            options.journalBytes = withJournal ? 1 << 16 : 0
+            options.writeAheadLogBytes = withWriteAheadLog ? 1 << 16 : 0
             options.copyStep = 3
             options.broken = broken
             return try StorageProvider.lmdb(at: directory, options: options)
@@ -39,8 +39,8 @@ struct ConformanceTests {
     @Test(
         "It conforms, also with crashes and failures at any system call (D1-D4, D7-D13, L4, L7, L8, L13, S10)",
         arguments: isSanitized ? [true] : [false, true])
-    func conforms(withJournal: Bool) async throws {
-        let report = await Self.suite(withJournal: withJournal, isShort: isSanitized).check()
+    func conforms(withWriteAheadLog: Bool) async throws {
+        let report = await Self.suite(withWriteAheadLog: withWriteAheadLog, isShort: isSanitized).check()
         try report.requireConformance()
         #expect(report.outcomes.allSatisfy { $0.outcome == .held }, "\(report)")
     }

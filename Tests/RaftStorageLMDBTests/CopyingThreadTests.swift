@@ -18,7 +18,7 @@ struct CopyingThreadTests {
 
     private static func options(_ broken: MutationSwitch = MutationSwitch()) -> LMDBOptions {
         TemporaryDirectory.options {
-            $0.journalBytes = 1 << 16
+            $0.writeAheadLogBytes = 1 << 16
             $0.broken = broken
         }
     }

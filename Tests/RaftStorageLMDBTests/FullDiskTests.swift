@@ -97,7 +97,7 @@ struct FullDiskTests {
 
     @Test("A start needs no new file and no new space (D4)")
     func start() throws {
-        let options = TemporaryDirectory.options { $0.journalBytes = 1 << 16 }
+        let options = TemporaryDirectory.options { $0.writeAheadLogBytes = 1 << 16 }
         let first = try place.open(options)
         try first.commit([StorageBatch(group: .first, entries: commands(1, 5))])
         first.close()

@@ -17,10 +17,10 @@ struct PromisedRoomTests {
 
     init() throws { place = try TemporaryDirectory() }
 
-    private func options(journal bytes: Int) -> LMDBOptions {
+    private func options(wal bytes: Int) -> LMDBOptions {
         TemporaryDirectory.options {
             $0.faults = { [fault] in fault($0) }
-            $0.journalBytes = bytes
+            $0.writeAheadLogBytes = bytes
             $0.copyStep = 1000
         }
     }
@@ -56,8 +56,8 @@ struct PromisedRoomTests {
     @Test(
         "Scattered free pages are not promised to large entries, and votes go on for ever (D4, D12)",
         arguments: [false, true], [0, 1 << 19])
-    func scattered(isMapFull: Bool, journal: Int) throws {
-        var options = options(journal: journal)
+    func scattered(isMapFull: Bool, wal: Int) throws {
+        var options = options(wal: wal)
         if isMapFull { options.maximumMapSize = 4 << 20 }
         var storage = try place.open(options)
         // The entries of two groups take turns on the pages, and those of one are purged.
@@ -98,7 +98,7 @@ struct PromisedRoomTests {
     @Test("Commits that LMDB cannot take stay in the journal, over restarts, and only entries are refused (D10, D12)")
     func kept() throws {
         let sink = MemorySink()
-        let options = options(journal: 1 << 18)
+        let options = options(wal: 1 << 18)
         var storage = try place.open(options, tracer: RaftTracer(sink: sink, level: .warning))
         // So that the records which stay go round the end of the file.
         for index in 1...40 as ClosedRange<UInt64> {
@@ -144,7 +144,7 @@ struct PromisedRoomTests {
 
     @Test("A start without room makes the last record durable before it is used (D1, D10)")
     func durable() throws {
-        let options = options(journal: 1 << 16)
+        let options = options(wal: 1 << 16)
         let first = try place.open(options)
         fault.set(.commit, ENOSPC)
         try first.commit([StorageBatch(group: .first, hardState: hardState(1))])
@@ -170,7 +170,7 @@ struct PromisedRoomTests {
         let error = #expect(throws: LMDBError.self) {
             try environment.write { transaction in
                 try transaction.put(
-                    [UInt8](repeating: 1, count: 100_000), as: Schema.journal, in: transaction.openMain())
+                    [UInt8](repeating: 1, count: 100_000), as: Schema.writeAheadLogNote, in: transaction.openMain())
             }
         }
         #expect(error?.result == .noSpace)
@@ -183,7 +183,7 @@ struct PromisedRoomTests {
     /// Opens a storage that takes its directory for a small disk.
     private func openOnSmallDisk() throws -> any LogStorage {
         let directory = DataDirectory(place.data)
-        var options = options(journal: 0)
+        var options = options(wal: 0)
         options.diskSpace = { DiskSpace(total: Self.diskSize, available: Self.available(in: directory)) }
         return try place.open(options)
     }

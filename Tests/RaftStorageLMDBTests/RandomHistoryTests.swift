@@ -22,10 +22,10 @@ struct RandomHistoryTests {
     func history(seed: Int) throws {
         var dice = RandomNumbers(seed: UInt64(seed))
         let place = try TemporaryDirectory()
-        let hasJournal = seed > 6
+        let hasWriteAheadLog = seed > 6
         let options = TemporaryDirectory.options {
             $0.purgeStep = 7
-            $0.journalBytes = hasJournal ? 1 << 16 : 0
+            $0.writeAheadLogBytes = hasWriteAheadLog ? 1 << 16 : 0
             $0.copyStep = 5
         }
         var models = [Model](repeating: Model(), count: 3)
@@ -51,7 +51,7 @@ struct RandomHistoryTests {
             for (which, model) in models.enumerated() {
                 let group = GroupID(rawValue: UInt32(which + 1))
                 // A recovery copies everything from the journal.
-                if !hasJournal || Int.random(in: 0..<8, using: &dice) == 0 {
+                if !hasWriteAheadLog || Int.random(in: 0..<8, using: &dice) == 0 {
                     let found = try storage.recover(group)
                     #expect(found.hardState == model.hardState, "seed \(seed), step \(step)")
                     #expect(

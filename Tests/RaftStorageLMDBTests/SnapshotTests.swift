@@ -61,7 +61,7 @@ struct SnapshotTests {
     func sameIndex() throws {
         let storage = try place.open(
             TemporaryDirectory.options {
-                $0.journalBytes = 1 << 16
+                $0.writeAheadLogBytes = 1 << 16
                 $0.copyStep = 1000
             })
         try storage.commit([StorageBatch(group: .first, entries: commands(1, 20))])

@@ -18,17 +18,17 @@
             (.snapshotWithoutSync, .snapshotCrashes), (.forgetSnapshotBody, .snapshotCrashes),
         ]
         /// Rules of the journal.
-        static let journalProperties: [(Mutation, ConformanceProperty)] = [
-            (.journalWithoutSync, .powerLostAtAnyCall), (.forgetJournal, .killedAtAnyCall),
-            (.journalUnchecked, .refusalIsWhole), (.readOldEntries, .truncate),
+        static let writeAheadLogProperties: [(Mutation, ConformanceProperty)] = [
+            (.writeAheadLogWithoutSync, .powerLostAtAnyCall), (.forgetWriteAheadLog, .killedAtAnyCall),
+            (.writeAheadLogUnchecked, .refusalIsWhole), (.readOldEntries, .truncate),
         ]
 
         @Test(
             "The conformance suite detects each rule that is broken on purpose (D1-D4, D7, D10, D12, D13, L7, L8, M10)",
-            arguments: properties + journalProperties)
+            arguments: properties + writeAheadLogProperties)
         func property(rule: Mutation, property: ConformanceProperty) async throws {
             let report = await ConformanceTests.suite(
-                MutationSwitch(rule), withJournal: Self.journalProperties.contains { $0.0 == rule }
+                MutationSwitch(rule), withWriteAheadLog: Self.writeAheadLogProperties.contains { $0.0 == rule }
             ).check(only: [property.name])
             let failure = try #require(report.failures.first, "\(rule) (\(rule.rule)) is not noticed")
             // An unexpected error of the suite itself would not prove that the fault was detected.
@@ -37,10 +37,10 @@
 
         @Test("Each mutation of the storage is in this table and in the catalogue")
         func complete() {
-            let broken = (Self.properties + Self.journalProperties).map(\.0)
+            let broken = (Self.properties + Self.writeAheadLogProperties).map(\.0)
             #expect(
                 broken.allSatisfy { MutationCatalogue.modules[$0] != nil && !MutationCatalogue.simulated.contains($0) })
-            for (rule, property) in Self.properties + Self.journalProperties {
+            for (rule, property) in Self.properties + Self.writeAheadLogProperties {
                 #expect(MutationCatalogue.modules[rule]?.hasSuffix(", \(property)") == true)
             }
         }

@@ -53,7 +53,8 @@ package enum Mutation: String, CaseIterable, Sendable {
     case ignoreDirtyFlag, writeAfterFailedCommit, ignoreFailedCommit, openWithoutLock, ignoreFullDisk
     case trustPageCache, trustNames, snapshotWithoutSync, forgetSnapshotBody, compactWithoutSync
     // The journal in front of it.
-    case journalWithoutSync, takeForeignJournal, reuseUncopied, forgetJournal, ignoreLostRecord, journalUnchecked
+    case writeAheadLogWithoutSync, takeForeignWriteAheadLog, reuseUncopied, forgetWriteAheadLog, ignoreLostRecord,
+        writeAheadLogUnchecked
     case readOldEntries
     // The recovery from a lost quorum.
     case recoverInTwoCommits

@@ -77,8 +77,9 @@ package final class QuorumRecovery {
             lines.append("log entry \(entry.index ?? 0): \(entry.reason); \(loss)")
         }
         for damage in inspection.damage where damage.index == nil {
-            let isJournal = damage.reason == found.lostCommits
-            lines.append(damage.reason + (isJournal ? "; all writes after entry \(found.terms.last) are lost" : ""))
+            let isWriteAheadLog = damage.reason == found.lostCommits
+            lines.append(
+                damage.reason + (isWriteAheadLog ? "; all writes after entry \(found.terms.last) are lost" : ""))
         }
         if inspection.groups.first?.snapshot?.isIntact == false {
             lines.append(

@@ -7,12 +7,12 @@ import RaftFiles
 // | name | content |
 // |---|---|
 // | `raft.mdb` | the LMDB environment, see `Schema` and `MetaPage` |
-// | `raft.journal` | the latest commits, see `Journal` |
+// | `raft.journal` | the latest commits, see `WriteAheadLog` |
 // | `DIRTY` | present after a failed write or sync: the environment must be copied before it is used (rule D2) |
 // | `raft.mdb.new`, `raft.mdb.repair` | incomplete environments, removed at start |
 extension DataDirectory {
     var environment: String { path + "/raft.mdb" }
-    var journal: String { path + "/raft.journal" }
+    var writeAheadLog: String { path + "/raft.journal" }
     var fresh: String { path + "/raft.mdb.new" }
     var repair: String { path + "/raft.mdb.repair" }
     var dirtyFlag: String { path + "/DIRTY" }
@@ -21,8 +21,8 @@ extension DataDirectory {
     /// environment is missing. A new one would remove those files, and they may be the last copy of the data.
     func lossOfEnvironment() throws(StorageError) -> String? {
         guard try exists(path) else { return nil }
-        let (hasJournal, snapshot) = (try exists(journal), try newestSnapshotFile())
-        guard hasJournal || snapshot != nil else { return nil }
+        let (hasWriteAheadLog, snapshot) = (try exists(writeAheadLog), try newestSnapshotFile())
+        guard hasWriteAheadLog || snapshot != nil else { return nil }
         return "\(environment) is missing, but other data of the node is there: put it back if it still exists"
     }
 

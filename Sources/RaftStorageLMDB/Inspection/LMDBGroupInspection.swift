@@ -40,8 +40,8 @@ package struct LMDBGroupInspection: Hashable, Sendable {
 
     private static let mostDamage = 1000
 
-    /// - Parameter journaled: The commits in the journal that are not in the environment yet.
-    init(_ group: GroupID, _ reader: GroupReader, in directory: DataDirectory, journaled: [StorageBatch]) throws {
+    /// - Parameter uncopied: The commits in the journal that are not in the environment yet.
+    init(_ group: GroupID, _ reader: GroupReader, in directory: DataDirectory, uncopied: [StorageBatch]) throws {
         self.group = group
         let record: GroupRecord
         do {
@@ -62,7 +62,7 @@ package struct LMDBGroupInspection: Hashable, Sendable {
         }
         let table = try reader.transaction.open(Schema.entries(group), creating: false)
         var waiting = WaitingGroup(GroupState(record: record, snapshot: snapshot, table: table))
-        let changes = journaled.filter { $0.group == group }
+        let changes = uncopied.filter { $0.group == group }
         for batch in changes {
             var state = waiting.state
             do {

@@ -86,19 +86,19 @@ package struct LMDBInspection: Hashable, Sendable {
             }
             let (found, unknown) = try reader.content()
             if unknown > 0 { damage.append("\(environment.path) has \(unknown) records of an unknown kind") }
-            var journaled: [StorageBatch] = []
+            var uncopied: [StorageBatch] = []
             do {
-                if let note = try reader.journalNote(), note.isInUse {
-                    let content = try JournalContent(of: directory.journal, after: note)
+                if let note = try reader.writeAheadLogNote(), note.isInUse {
+                    let content = try WriteAheadLogContent(of: directory.writeAheadLog, after: note)
                     if let found = content.damage { damage.append(found) }
                     if let notice = content.discarded { notices.append(notice) }
-                    journaled = content.batches
+                    uncopied = content.batches
                 }
             } catch let error as StorageError {
                 damage.append(error.message)
             }
-            for group in Set(found).union(journaled.map(\.group)).sorted() {
-                groups.append(try LMDBGroupInspection(group, reader, in: directory, journaled: journaled))
+            for group in Set(found).union(uncopied.map(\.group)).sorted() {
+                groups.append(try LMDBGroupInspection(group, reader, in: directory, uncopied: uncopied))
             }
         }
     }

@@ -35,8 +35,10 @@ struct GroupReader {
     }
 
     /// Returns the note about the journal. An environment that never had a journal has none.
-    func journalNote() throws -> JournalNote? {
-        try transaction.value(of: Schema.journal, in: main).map { try JournalNote(decoding: $0, path: path) }
+    func writeAheadLogNote() throws -> WriteAheadLogNote? {
+        try transaction.value(of: Schema.writeAheadLogNote, in: main).map {
+            try WriteAheadLogNote(decoding: $0, path: path)
+        }
     }
 
     /// Returns all groups that were ever written to, in order, and the number of records of unknown kind. That number
@@ -49,7 +51,7 @@ struct GroupReader {
         while let record = item {
             if let group = Schema.group(of: record.key) {
                 groups.insert(group)
-            } else if !record.key.elementsEqual(Schema.format), !record.key.elementsEqual(Schema.journal) {
+            } else if !record.key.elementsEqual(Schema.format), !record.key.elementsEqual(Schema.writeAheadLogNote) {
                 unknown += 1
             }
             item = try cursor.next()

@@ -53,7 +53,9 @@ struct GroupWriter {
     }
 
     /// Notes which records of the journal are in the environment.
-    func write(_ note: JournalNote) throws { try transaction.put(note.encoded(), as: Schema.journal, in: main) }
+    func write(_ note: WriteAheadLogNote) throws {
+        try transaction.put(note.encoded(), as: Schema.writeAheadLogNote, in: main)
+    }
 
     /// Writes a record again without a change, so that the transaction counts.
     func touch() throws { try transaction.put(Schema.encodedVersion, as: Schema.format, in: main) }

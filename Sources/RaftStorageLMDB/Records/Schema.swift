@@ -11,7 +11,7 @@ import RaftMembership
 /// | key | bytes | value |
 /// |---|---|---|
 /// | `meta` | 4 | the format version (4 bytes), and CRC-32C of it (4) |
-/// | `jrnl` | 4 | `JournalNote`, 24 bytes |
+/// | `jrnl` | 4 | `WriteAheadLogNote`, 24 bytes |
 /// | `hard` + group (4) | 8 | `HardState.encoded()`, 96 bytes |
 /// | `raft` + group (4) | 8 | `GroupRecord`, 48 bytes |
 /// | `snap` + group (4) | 8 | `Snapshot.encoded()`; its body is in a file, see `SnapshotFile` |
@@ -33,7 +33,7 @@ enum Schema {
     static let version: UInt32 = 2
 
     static let format = Array("meta".utf8)
-    static let journal = Array("jrnl".utf8)
+    static let writeAheadLogNote = Array("jrnl".utf8)
 
     static var encodedVersion: [UInt8] {
         var writer = ByteWriter(capacity: 8)

@@ -163,7 +163,7 @@ struct ModelCheckerTests {
                     MutationCatalogue.simulated.contains(rule) || MutationCatalogue.modelled[rule] != nil
                         // The tests of the journal check what a killed process leaves, as the conformance suite does.
                         || MutationCatalogue.modules[rule].map {
-                            $0.contains("conformance, ") || $0.hasSuffix("JournalTests")
+                            $0.contains("conformance, ") || $0.hasSuffix("WriteAheadLogTests")
                         }
                             == true,
                     "\(rule) (\(rule.rule))")

@@ -59,7 +59,7 @@ struct DurableNodeTests {
 
     private func storage(_ name: String) -> StorageProvider {
         var options = LMDBOptions()
-        (options.reserve, options.journalBytes) = (0, 1 << 16)
+        (options.reserve, options.writeAheadLogBytes) = (0, 1 << 16)
         return .lmdb(at: "\(temporary.path)/\(name)/data", options: options)
     }
 

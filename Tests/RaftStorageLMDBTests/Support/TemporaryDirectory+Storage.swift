@@ -22,7 +22,7 @@ extension TemporaryDirectory {
         var options = LMDBOptions()
         options.initialMapSize = 1 << 20
         options.reserve = 1 << 18
-        options.journalBytes = 0
+        options.writeAheadLogBytes = 0
         change(&options)
         return options
     }

@@ -25,7 +25,7 @@ final class SalvagedStorage: CompleteStorage {
 
     func commit(_ batches: [StorageBatch]) throws {
         // With another number, the records that are left in the file belong to no environment.
-        try lmdb.commit(batches, noting: JournalNote(environment: .random(in: 1...UInt64.max)))
+        try lmdb.commit(batches, noting: WriteAheadLogNote(environment: .random(in: 1...UInt64.max)))
     }
 
     func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {

@@ -11,7 +11,7 @@ import Testing
 @testable import RaftTesting
 
 @Suite("The journal in front of LMDB")
-struct JournalTests {
+struct WriteAheadLogTests {
     let place: TemporaryDirectory
     private static let scratch = ["LOCK"]
 
@@ -23,7 +23,7 @@ struct JournalTests {
         copyStep step: UInt64? = 1000, breaking broken: MutationSwitch = MutationSwitch()
     ) -> LMDBOptions {
         TemporaryDirectory.options {
-            $0.journalBytes = 1 << 16
+            $0.writeAheadLogBytes = 1 << 16
             $0.copyStep = step
             $0.broken = broken
         }
@@ -58,7 +58,7 @@ struct JournalTests {
 
     /// Changes a byte in the record at a block of the journal.
     private func spoil(_ image: inout DirectoryImage, block: Int) throws {
-        image.files["raft.journal"]?[block * Journal.blockSize + 40] ^= 1
+        image.files["raft.journal"]?[block * WriteAheadLog.blockSize + 40] ^= 1
     }
 
     // MARK: Crashes
@@ -112,7 +112,7 @@ struct JournalTests {
     @Test("A journal that was cut is reported (D11)")
     func cut() throws {
         var image = try killed(afterCommits: 9)
-        image.files["raft.journal"]?.removeSubrange((5 * Journal.blockSize)...)
+        image.files["raft.journal"]?.removeSubrange((5 * WriteAheadLog.blockSize)...)
         #expect(storageError { _ = try found(in: image) }?.code == .damaged)
     }
 
@@ -151,7 +151,7 @@ struct JournalTests {
             mixed.files["raft.mdb"] = try DirectoryImage(of: other.data, skipping: Self.scratch).files["raft.mdb"]
             storage.close()
             #expect(throws: StorageError.self) { try found(in: mixed) }
-            #expect(try found(in: mixed, breaking: MutationSwitch(.takeForeignJournal)).terms.last.index == 9)
+            #expect(try found(in: mixed, breaking: MutationSwitch(.takeForeignWriteAheadLog)).terms.last.index == 9)
         }
     #endif
 
@@ -187,7 +187,7 @@ struct JournalTests {
     func growing() throws {
         var options = Self.options(copyStep: nil)
         options.initialMapSize = 1 << 17
-        options.journalBytes = 1 << 20
+        options.writeAheadLogBytes = 1 << 20
         let storage = try place.open(options)
         defer { storage.close() }
         for round in 0..<400 {
@@ -205,7 +205,8 @@ struct JournalTests {
         var image = try DirectoryImage(of: place.data, skipping: Self.scratch)
         storage.close()
         image.files["raft.journal"]?.replaceSubrange(
-            Journal.blockSize..<2 * Journal.blockSize, with: repeatElement(0, count: Journal.blockSize))
+            WriteAheadLog.blockSize..<2 * WriteAheadLog.blockSize,
+            with: repeatElement(0, count: WriteAheadLog.blockSize))
         #expect(try found(in: image).terms.last.index == 3)
     }
 
@@ -242,7 +243,7 @@ struct JournalTests {
     func discarded(commits: Int, wrongByte: Int?) throws {
         var image = try killed(afterCommits: commits)
         let block = (commits - 1) % 15 + 1
-        if let wrongByte { image.files["raft.journal"]?[block * Journal.blockSize + wrongByte] ^= 0x28 }
+        if let wrongByte { image.files["raft.journal"]?[block * WriteAheadLog.blockSize + wrongByte] ^= 0x28 }
         try install(image)
         let inspection = try LMDBInspection(directory: place.data)
         let sink = MemorySink()

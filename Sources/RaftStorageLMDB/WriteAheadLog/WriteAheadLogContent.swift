@@ -2,11 +2,11 @@ import Glibc
 import RaftCore
 import RaftFiles
 
-/// The commits that only the journal has, as far as they can be read (rule D11). `Journal` describes the file.
+/// The commits that only the journal has, as far as they can be read (rule D11). `WriteAheadLog` describes the file.
 ///
 /// The journal ends before the first record that is not whole: the process or the host stopped while it was written. If
 /// a later record is whole, an acknowledged one is lost.
-struct JournalContent {
+struct WriteAheadLogContent {
     /// The commits up to the first missing record, oldest first.
     private(set) var batches: [StorageBatch] = []
     /// The number of the last record in `batches`, or in the environment if there is none.
@@ -20,7 +20,7 @@ struct JournalContent {
     private let broken: MutationSwitch
 
     /// Reads the records after the last one that `note` names. Changes nothing.
-    init(of path: String, after note: JournalNote, broken: MutationSwitch = MutationSwitch()) throws {
+    init(of path: String, after note: WriteAheadLogNote, broken: MutationSwitch = MutationSwitch()) throws {
         last = note.record
         environment = note.environment
         self.broken = broken
@@ -31,20 +31,20 @@ struct JournalContent {
             return
         }
         let file = try Descriptor(opening: path, O_RDONLY)
-        let blocks = Int(try file.size()) / Journal.blockSize
-        var bytes = [UInt8](repeating: 0, count: blocks * Journal.blockSize)
+        let blocks = Int(try file.size()) / WriteAheadLog.blockSize
+        var bytes = [UInt8](repeating: 0, count: blocks * WriteAheadLog.blockSize)
         var failure: (any Error)?
         // Block by block, so that a bad sector costs only its own record.
-        for start in stride(from: 0, to: bytes.count, by: Journal.blockSize) {
+        for start in stride(from: 0, to: bytes.count, by: WriteAheadLog.blockSize) {
             do {
                 _ = try bytes.withUnsafeMutableBytes { all in
-                    let block = UnsafeMutableRawBufferPointer(rebasing: all[start..<start + Journal.blockSize])
+                    let block = UnsafeMutableRawBufferPointer(rebasing: all[start..<start + WriteAheadLog.blockSize])
                     return try file.read(into: block, at: UInt64(start))
                 }
             } catch { failure = error }
         }
-        var isOwn = blocks >= 2 && bytes.starts(with: Journal.header(environment, blocks: blocks))
-        if broken.breaks(.takeForeignJournal) { isOwn = true }
+        var isOwn = blocks >= 2 && bytes.starts(with: WriteAheadLog.header(environment, blocks: blocks))
+        if broken.breaks(.takeForeignWriteAheadLog) { isOwn = true }
         if !isOwn {
             // Each record names its environment and has a checksum, so those that are left can still be used.
             damage =
@@ -60,17 +60,17 @@ struct JournalContent {
         // The blocks at which no whole record begins.
         var others: [UnsafeRawBufferPointer] = []
         // The number of the whole record that is last in the file, and the offset of the block after it.
-        var (lastInFile, end) = (last, Journal.blockSize)
-        for start in stride(from: Journal.blockSize, to: bytes.count, by: Journal.blockSize) {
+        var (lastInFile, end) = (last, WriteAheadLog.blockSize)
+        for start in stride(from: WriteAheadLog.blockSize, to: bytes.count, by: WriteAheadLog.blockSize) {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[start...])
-            guard let whole = Journal.record(rest, of: environment, broken: broken) else {
+            guard let whole = WriteAheadLog.record(rest, of: environment, broken: broken) else {
                 others.append(rest)
                 continue
             }
             if whole.number > last { found[whole.number] = whole.content }
             lastInFile = whole.number
-            let size = Journal.frameSize + whole.content.count
-            end = start + size + (-size & (Journal.blockSize - 1))
+            let size = WriteAheadLog.frameSize + whole.content.count
+            end = start + size + (-size & (WriteAheadLog.blockSize - 1))
         }
         while let content = found.removeValue(forKey: last + 1) {
             do throws(StorageError) {
@@ -88,7 +88,7 @@ struct JournalContent {
             return
         }
         // Until the file is used again from its start, only zeros follow the last record.
-        let isFollowed = lastInFile == last && bytes.dropFirst(end).prefix(Journal.blockSize).contains { $0 != 0 }
+        let isFollowed = lastInFile == last && bytes.dropFirst(end).prefix(WriteAheadLog.blockSize).contains { $0 != 0 }
         guard damage == nil, isFollowed || others.contains(where: resemblesNextRecord) else { return }
         discarded =
             "\(path): record \(last + 1) is not whole and is discarded; that is normal after a crash during a write, "
@@ -98,12 +98,12 @@ struct JournalContent {
     /// Returns whether `bytes` begin like the record after the last one, apart from one wrong byte. This tells it from
     /// the remains of old records.
     private func resemblesNextRecord(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        guard bytes.count >= Journal.frameSize else { return false }
+        guard bytes.count >= WriteAheadLog.frameSize else { return false }
         let (owner, number) = (bytes.number(0, UInt64.self), bytes.number(8, UInt64.self))
         if number == last + 1 { return (owner ^ environment).nonzeroBitCount <= 8 }
         guard owner == environment else { return false }
-        var mended = Array(bytes.prefix(Journal.frameSize + Int(bytes.number(16, UInt32.self))))
+        var mended = Array(bytes.prefix(WriteAheadLog.frameSize + Int(bytes.number(16, UInt32.self))))
         withUnsafeBytes(of: (last + 1).littleEndian) { mended.replaceSubrange(8..<16, with: $0) }
-        return mended.withUnsafeBytes { Journal.record($0, of: environment, broken: broken) != nil }
+        return mended.withUnsafeBytes { WriteAheadLog.record($0, of: environment, broken: broken) != nil }
     }
 }

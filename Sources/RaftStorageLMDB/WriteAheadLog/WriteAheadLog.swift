@@ -12,7 +12,7 @@ import RaftFiles
 /// `[StorageBatch].encoded()`. A record that does not fit before the end of the file is at the second block.
 ///
 /// `@unchecked Sendable`: only the thread that commits uses it.
-final class Journal: @unchecked Sendable {
+final class WriteAheadLog: @unchecked Sendable {
     private struct Record {
         var number: UInt64
         /// The number of its first block.
@@ -45,7 +45,9 @@ final class Journal: @unchecked Sendable {
     /// Creates the file, or replaces it. It is full of zeros and synced before it gets its name, because a sync costs
     /// twice as much while a file grows.
     /// - Throws: `StorageError`; code `full` or `refused` if there is no new file.
-    static func create(at path: String, environment: UInt64, blocks: Int, broken: MutationSwitch) throws -> Journal {
+    static func create(at path: String, environment: UInt64, blocks: Int, broken: MutationSwitch) throws
+        -> WriteAheadLog
+    {
         let file = try Descriptor.replacing(path) { file in
             file.disableCopyOnWrite()
             let zeros = [UInt8](repeating: 0, count: 256 * blockSize)
@@ -57,11 +59,11 @@ final class Journal: @unchecked Sendable {
             }
             try header(environment, blocks: blocks).withUnsafeBytes { try file.write($0, at: 0) }
         }
-        return Journal(file, environment: environment, blocks: blocks, broken: broken)
+        return WriteAheadLog(file, environment: environment, blocks: blocks, broken: broken)
     }
 
     /// Opens the journal of an environment. Returns nil if it is missing, was cut, or belongs to another one.
-    static func open(at path: String, environment: UInt64, broken: MutationSwitch) throws -> Journal? {
+    static func open(at path: String, environment: UInt64, broken: MutationSwitch) throws -> WriteAheadLog? {
         // Not from `access`, which would follow a link.
         try Descriptor.checkPlain(path)
         guard access(path, F_OK) == 0 else { return nil }
@@ -70,9 +72,9 @@ final class Journal: @unchecked Sendable {
         let expected = header(environment, blocks: blocks)
         var found = [UInt8](repeating: 0, count: expected.count)
         _ = try found.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
-        if broken.breaks(.takeForeignJournal) { found = expected }
+        if broken.breaks(.takeForeignWriteAheadLog) { found = expected }
         guard blocks >= 2, found == expected else { return nil }
-        return Journal(file, environment: environment, blocks: blocks, broken: broken)
+        return WriteAheadLog(file, environment: environment, blocks: blocks, broken: broken)
     }
 
     static func header(_ environment: UInt64, blocks: Int) -> [UInt8] {
@@ -105,7 +107,7 @@ final class Journal: @unchecked Sendable {
             } catch { return error }
         }
         if let error { throw error }
-        if !broken.breaks(.journalWithoutSync) {
+        if !broken.breaks(.writeAheadLogWithoutSync) {
             do {
                 try file.synchronizeData()
             } catch {
@@ -178,7 +180,7 @@ final class Journal: @unchecked Sendable {
         var reader = ByteReader(bytes)
         // A command may hold the bytes of a record, but not the number of the environment, which is a secret.
         var owner = try? reader.read(UInt64.self)
-        if broken.breaks(.takeForeignJournal) { owner = environment }
+        if broken.breaks(.takeForeignWriteAheadLog) { owner = environment }
         guard owner == environment, let number = try? reader.read(UInt64.self),
             let length = try? reader.read(UInt32.self), bytes.count >= frameSize + Int(length)
         else { return nil }

@@ -48,14 +48,14 @@ final class LogCopier: Sendable {
     }
 
     private let lmdb: LMDBStorage
-    private let note: JournalNote
+    private let note: WriteAheadLogNote
     private let step: Int
     private let waiting: Monitor<Waiting>
 
     /// - Parameters:
     ///   - note: The note about the journal that is in LMDB.
     ///   - step: The number of journal blocks that are enough for a transaction.
-    init(to lmdb: LMDBStorage, _ note: JournalNote, step: Int) throws(StorageError) {
+    init(to lmdb: LMDBStorage, _ note: WriteAheadLogNote, step: Int) throws(StorageError) {
         self.lmdb = lmdb
         self.note = note
         self.step = step
@@ -188,7 +188,7 @@ final class LogCopier: Sendable {
         try lmdb.commit([], noting: note)
     }
 
-    private func note(through record: UInt64) -> JournalNote {
+    private func note(through record: UInt64) -> WriteAheadLogNote {
         var note = note
         note.record = record
         return note
@@ -221,7 +221,7 @@ final class LogCopier: Sendable {
                 lmdb.tracer.error(
                     .diskFull,
                     "acknowledged writes stay in the write-ahead log until there is room for them: \(error); free "
-                        + "space on that disk, and do not remove \(lmdb.directory.journal)",
+                        + "space on that disk, and do not remove \(lmdb.directory.writeAheadLog)",
                     fields: [.reason("\(error)")])
             }
             guard let error = error as? StorageError, !isFull, lmdb.isUsable else { throw error }

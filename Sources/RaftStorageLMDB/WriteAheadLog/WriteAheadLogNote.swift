@@ -4,7 +4,7 @@ import RaftCore
 ///
 /// Encoded in 24 bytes: the number of the environment (8), the number of the last journal record that the environment
 /// contains (8), flags (4: bit 0 if the journal is in use), CRC-32C (4).
-struct JournalNote: Hashable, Sendable {
+struct WriteAheadLogNote: Hashable, Sendable {
     /// A random number that the journal also has, so that no environment takes the journal of another one.
     var environment: UInt64
     /// The number of the last journal record that the environment contains.

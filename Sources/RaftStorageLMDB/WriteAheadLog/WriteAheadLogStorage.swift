@@ -9,14 +9,14 @@ import Synchronization
 /// Acknowledges a commit after one write and one sync of a journal, and copies it to LMDB later (rules D7 to D13).
 ///
 /// LMDB alone needs two syncs for a commit, one after the other. This storage does for a commit: `check`,
-/// `Journal.append`, `LogCopier.add`.
+/// `WriteAheadLog.append`, `LogCopier.add`.
 ///
 /// Entries go into the journal only if LMDB is certain to have room for them; otherwise LMDB itself decides. If a copy
 /// still finds no room, the commits stay in the journal, also over a restart, and further entries are refused.
-final class JournaledStorage: CompleteStorage {
+final class WriteAheadLogStorage: CompleteStorage {
     private let lmdb: LMDBStorage
     /// The journal, or nil once closed.
-    private let journal: Mutex<Journal?>
+    private let wal: Mutex<WriteAheadLog?>
     private let copier: LogCopier
     private let options: LMDBOptions
     /// The thread that copies; nil if commits copy, in tests.
@@ -25,82 +25,84 @@ final class JournaledStorage: CompleteStorage {
     /// Puts a journal in front of `lmdb`, after it has copied what the last process left in one (rule D10).
     /// - Returns: `lmdb` itself if `options` want no journal, or if the disk has no room for one.
     static func open(_ lmdb: LMDBStorage, options: LMDBOptions) throws -> any LogStorage {
-        let path = lmdb.directory.journal
+        let path = lmdb.directory.writeAheadLog
         try lmdb.directory.remove(path + ".new")
-        var note = lmdb.journalNote ?? JournalNote(environment: .random(in: 1...UInt64.max))
-        var journal = try Journal.open(at: path, environment: note.environment, broken: options.broken)
+        var note = lmdb.writeAheadLogNote ?? WriteAheadLogNote(environment: .random(in: 1...UInt64.max))
+        var wal = try WriteAheadLog.open(at: path, environment: note.environment, broken: options.broken)
         if note.isInUse {
-            let content = try JournalContent(of: path, after: note, broken: options.broken)
+            let content = try WriteAheadLogContent(of: path, after: note, broken: options.broken)
             if let damage = content.damage, !lmdb.isSalvaging { throw StorageError(.damaged, damage) }
             if let notice = content.discarded { lmdb.tracer.notice(.storageDiscarded, notice, fields: [.path(path)]) }
             var (batches, last) = (content.batches, content.last)
-            if options.broken.breaks(.forgetJournal) { (batches, last) = ([], note.record) }
+            if options.broken.breaks(.forgetWriteAheadLog) { (batches, last) = ([], note.record) }
             if last > note.record {
                 note.record = last
                 do {
                     try lmdb.commit(batches, noting: note, isPromised: true)
                 } catch let error as StorageError where error.code == .full && lmdb.isUsable {
-                    guard content.damage == nil, let journal else { throw error }
-                    return try resume(lmdb, with: batches, in: journal, through: note)
+                    guard content.damage == nil, let wal else { throw error }
+                    return try resume(lmdb, with: batches, in: wal, through: note)
                 }
             }
             if let damage = content.damage { return SalvagedStorage(lmdb, damage: damage) }
         } else if !isEmpty(path, after: note, options) {
             // An older copy of the environment was put back. These records would mix with new ones (rule D8).
-            journal = nil
+            wal = nil
         }
-        let blocks = options.journalBlocks(in: lmdb.directory)
+        let blocks = options.writeAheadLogBlocks(in: lmdb.directory)
         if blocks == 0 {
-            journal = nil
-        } else if journal?.blocks != blocks || lmdb.wasRepaired {
+            wal = nil
+        } else if wal?.blocks != blocks || lmdb.wasRepaired {
             // After a failed sync, the blocks of the old file may be bad.
-            journal = nil
+            wal = nil
             do {
-                journal = try Journal.create(
+                wal = try WriteAheadLog.create(
                     at: path, environment: note.environment, blocks: blocks, broken: options.broken)
             } catch let error as StorageError where error.code == .io {
                 // The name of the new file may not be durable, so the next start must not trust it (rule D2).
                 throw lmdb.fail(with: error)
             } catch let error as StorageError where error.code == .full {}
         }
-        if note.isInUse != (journal != nil) {
-            note.isInUse = journal != nil
+        if note.isInUse != (wal != nil) {
+            note.isInUse = wal != nil
             try lmdb.commit([], noting: note, isPromised: true)
         }
-        guard let journal else {
+        guard let wal else {
             try lmdb.directory.remove(path)
             return lmdb
         }
-        return try JournaledStorage(lmdb, journal: journal, note: note, options: options)
+        return try WriteAheadLogStorage(lmdb, wal: wal, note: note, options: options)
     }
 
     /// Returns a storage in which the commits of the last process still wait, because LMDB has no room (rule D10).
     /// - Parameter note: The note that LMDB will have when they are copied.
     private static func resume(
-        _ lmdb: LMDBStorage, with batches: [StorageBatch], in journal: Journal, through note: JournalNote
-    ) throws -> JournaledStorage {
-        try journal.keep(((lmdb.journalNote?.record ?? 0) + 1)...note.record)
+        _ lmdb: LMDBStorage, with batches: [StorageBatch], in wal: WriteAheadLog, through note: WriteAheadLogNote
+    ) throws -> WriteAheadLogStorage {
+        try wal.keep(((lmdb.writeAheadLogNote?.record ?? 0) + 1)...note.record)
         // They wait as one commit, with the number of the last.
         var before = note
         before.record -= 1
-        let storage = try JournaledStorage(lmdb, journal: journal, note: before, options: lmdb.options)
+        let storage = try WriteAheadLogStorage(lmdb, wal: wal, note: before, options: lmdb.options)
         storage.copier.add(batches, leadingTo: try storage.check(batches), room: 0, blocks: 0)
         _ = try storage.copyIfThereIsRoom()
         return storage
     }
 
     /// Returns whether the journal at `path` is intact, and has no record that the environment lacks.
-    private static func isEmpty(_ path: String, after note: JournalNote, _ options: LMDBOptions) -> Bool {
-        guard let content = try? JournalContent(of: path, after: note, broken: options.broken) else { return false }
+    private static func isEmpty(_ path: String, after note: WriteAheadLogNote, _ options: LMDBOptions) -> Bool {
+        guard let content = try? WriteAheadLogContent(of: path, after: note, broken: options.broken) else {
+            return false
+        }
         return content.damage == nil && content.last == note.record
     }
 
-    private init(_ lmdb: LMDBStorage, journal: Journal, note: JournalNote, options: LMDBOptions) throws {
+    private init(_ lmdb: LMDBStorage, wal: WriteAheadLog, note: WriteAheadLogNote, options: LMDBOptions) throws {
         self.lmdb = lmdb
-        self.journal = Mutex(journal)
+        self.wal = Mutex(wal)
         self.options = options
         // The journal's syncs wait behind a copy on the same disk, so one copy is small: 512 KiB by default.
-        let copier = try LogCopier(to: lmdb, note, step: max(2, journal.blocks / 32))
+        let copier = try LogCopier(to: lmdb, note, step: max(2, wal.blocks / 32))
         self.copier = copier
         thread = options.copyStep == nil ? WorkerThread(name: "raft-copy") : nil
         thread?.schedule { copier.run() }
@@ -121,7 +123,7 @@ final class JournaledStorage: CompleteStorage {
             try copier.copyAll()
             try copier.finish()
         } catch {}
-        journal.withLock { $0 = nil }
+        wal.withLock { $0 = nil }
         lmdb.close()
     }
 
@@ -130,23 +132,23 @@ final class JournaledStorage: CompleteStorage {
     func commit(_ batches: [StorageBatch]) throws {
         guard !batches.isEmpty else { return }
         _ = try lmdb.usable()
-        guard let journal = journal.withLock({ $0 }) else { return }
+        guard let wal = wal.withLock({ $0 }) else { return }
         // Everything that could refuse the commit comes before its record is written (rule D12).
-        let isUnchecked = options.broken.breaks(.journalUnchecked)
+        let isUnchecked = options.broken.breaks(.writeAheadLogUnchecked)
         let states = isUnchecked ? batches.map { _ in GroupState() } : try check(batches)
         let hasEntries = batches.contains { !$0.entries.isEmpty }
         let room = isUnchecked || !hasEntries ? LMDBStorage.Room() : try makeRoom(for: batches)
         // Repairs are rare, and the entries around them are in LMDB.
-        guard room.isCertain, journal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
+        guard room.isCertain, wal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
             return try copier.commitDirectly(batches)
         }
         // Votes and purges must find room here while LMDB has none, and so must the no-op of a new leader (rule D12).
-        let spare = hasEntries ? journal.blocks / (copier.lacksRoom ? 16 : 8) : 0
+        let spare = hasEntries ? wal.blocks / (copier.lacksRoom ? 16 : 8) : 0
         var blocks: Int?
         do {
             while blocks == nil {
-                journal.release(through: options.broken.breaks(.reuseUncopied) ? copier.last : copier.lastCopied)
-                blocks = try journal.append(batches, as: copier.last + 1, leaving: spare)
+                wal.release(through: options.broken.breaks(.reuseUncopied) ? copier.last : copier.lastCopied)
+                blocks = try wal.append(batches, as: copier.last + 1, leaving: spare)
                 if blocks == nil { try copier.copyAll() }
             }
         } catch let error as StorageError where error.code == .full {
@@ -261,7 +263,7 @@ final class JournaledStorage: CompleteStorage {
         place?.check = { [self] in
             try copier.check()
             try check?()
-            try journal.withLock { $0 }?.check(in: lmdb.directory)
+            try wal.withLock { $0 }?.check(in: lmdb.directory)
         }
         return place
     }
