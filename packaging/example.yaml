@@ -1,4 +1,4 @@
-# Node 1 of a cluster of three on one machine. Every key and its default: `raftd plugins --keys`.
+# Node 1 of a cluster of three on one host. Every key and its default: `raftd plugins --keys`.
 # See what a node would run with: `raftd check --config FILE`.
 cluster: demo                          # a cluster's name; its identity is made when it is formed
 node: { id: 1, data: /var/lib/raftd/1 }

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs the commands of the guide "A cluster across machines" on three hosts, each with systemd and a network of its own.
+# Runs the commands of the guide "A cluster across hosts" on three hosts, each with systemd and a network of its own.
 #
 #   Tests/System/across-machines.sh PACKAGE.deb | --probe
 #
@@ -160,7 +160,7 @@ for id in 1 2 3; do
 Environment=RAFTD_TLS_MAXIMUM_AGE=2s RAFTD_RAFT_ELECTION=1s..2s
 CONF
     follow "Set up machine $id" \
-        "$(commands "Set up each machine" "Open the network" "Start the node" | sed "s/^N=1$/N=$id/")" $id || conclude
+        "$(commands "Set up each host" "Open the network" "Start the node" | sed "s/^N=1$/N=$id/")" $id || conclude
 done
 commands "Use the cluster" | grep '^export ' >"$work/exports"
 # shellcheck disable=SC1091
