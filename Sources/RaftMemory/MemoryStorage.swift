@@ -52,9 +52,17 @@ public final class MemoryStorage: LogStorage {
 
     /// - Parameter keepsSnapshots: Whether to keep bodies of snapshots here. Pass false if you use this class in a
     ///   storage of your own: `StorageProvider.durable(in:)` keeps them in files.
-    public init(keepsSnapshots: Bool = true) { bodies = keepsSnapshots ? MemorySnapshots() : nil }
+    public convenience init(keepsSnapshots: Bool = true) {
+        self.init(keepsSnapshots: keepsSnapshots, commitsInstantly: true)
+    }
 
-    public var commitsInstantly: Bool { true }
+    /// - Parameter commitsInstantly: Pass false to commit on the queue of storage, as a storage on disk does.
+    package init(keepsSnapshots: Bool = true, commitsInstantly: Bool) {
+        bodies = keepsSnapshots ? MemorySnapshots() : nil
+        self.commitsInstantly = commitsInstantly
+    }
+
+    public let commitsInstantly: Bool
 
     public func recover(_ group: GroupID) throws -> RecoveredGroup {
         let stored = groups.withLock { $0[group] } ?? Group()

@@ -50,6 +50,12 @@ struct RaftBench: AsyncParsableCommand {
     var operations: Int?
     @Option(help: "The number of commands that a client proposes in one call. Needs --operations.")
     var batch = 1
+    @Flag(
+        help: """
+            Gives storage and the state machine queues of their own, as most programs do, but runs all queues on one \
+            thread, so that a profiler counts the same in each run. Needs --operations.
+            """)
+    var queued = false
     @Option(
         help: """
             The lowest trace level. Default: none, or info with --trace-sink. With --level processes the default is \
@@ -170,7 +176,7 @@ struct RaftBench: AsyncParsableCommand {
         var parameters = BenchParameters(
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
             clients: clients, size: size ?? 16, readRatio: readRatio, duration: duration ?? seconds,
-            operations: operations, rate: rate, batch: batch,
+            operations: operations, rate: rate, batch: batch, isQueued: queued,
             tracing: TraceParameters(at: level, threshold: traceLevel, sink: traceSink, output: traceOutput))
         if let scenario {
             let result = try await runner.run(

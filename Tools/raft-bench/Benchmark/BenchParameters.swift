@@ -33,6 +33,8 @@ struct BenchParameters: Hashable, Sendable {
     var rate: Double?
     /// The number of commands that a client proposes in one call.
     var batch = 1
+    /// Whether storage in memory and the state machine run as jobs of their own, and not inside the driver's turn.
+    var isQueued = false
     var tracing = TraceParameters()
 
     /// The name of the transport in results.
@@ -66,6 +68,9 @@ struct BenchParameters: Hashable, Sendable {
         try require(
             batch == 1 || (operations != nil && readRatio == 0),
             "--batch needs --operations and cannot be used with --read-ratio")
+        try require(
+            !isQueued || (operations != nil && storage == .memory && transport == .memory),
+            "--queued needs --operations, --storage memory and --transport memory")
         try tracing.validate(level)
     }
 }

@@ -14,7 +14,9 @@ struct CountingMachine: StateMachine, Codable {
     private(set) var count: UInt64 = 0
     private(set) var total: UInt64 = 0
 
-    var isInline: Bool { true }
+    let isInline: Bool
+
+    init(isInline: Bool) { self.isInline = isInline }
 
     mutating func apply(_ command: Command) -> UInt64 {
         total &+= command.amount

@@ -38,12 +38,17 @@ struct InProcessCluster: Sendable {
                         certificate: "\(directory)/member-\(id).pem", key: "\(directory)/member-\(id).key",
                         authorities: "\(directory)/authorities.pem")
                 }
+                let storage: StorageProvider =
+                    parameters.storage == .memory
+                    ? .memory(MemoryStorage(commitsInstantly: !parameters.isQueued))
+                    : .lmdb(at: "\(directory.path)/\(number)")
+                let transport: TransportProvider =
+                    parameters.transport == .memory
+                    ? .memory("\(number)", on: network) : .unix(listeningOn: [address], options: options)
                 nodes.append(
                     try await Raft.start(
-                        CountingMachine(), as: id, cluster: "bench",
-                        storage: parameters.storage == .memory ? .memory : .lmdb(at: "\(directory.path)/\(number)"),
-                        transport: parameters.transport == .memory
-                            ? .memory("\(number)", on: network) : .unix(listeningOn: [address], options: options),
+                        CountingMachine(isInline: !parameters.isQueued), as: id, cluster: "bench", storage: storage,
+                        transport: parameters.isQueued ? OneThreadEnvironment.wrap(transport) : transport,
                         options: raftOptions(parameters), tracer: tracing.tracer(of: id.rawValue)))
             }
             try await nodes[0].bootstrap(addresses)
