@@ -158,6 +158,7 @@ lint:
 		$(wildcard Sources Plugins Tools Examples Tests)
 	@scripts/check-structure.py
 	@scripts/check-words.sh
+	@scripts/link-docs.py --check
 	@! grep -nP 'environment\["(?!SWIFT_RAFT_)' Package.swift || \
 		{ echo "Package.swift also runs in the builds of users: begin its variables with SWIFT_RAFT_"; exit 1; }
 
