@@ -15,10 +15,10 @@ struct ReadmeTests {
         #expect(example.split(separator: "\n").count <= 20)
     }
 
-    @Test("The settings for one node in the guide for operators are accepted by the program")
+    @Test("The settings for one node in the tutorial are accepted by the program")
     func node() async throws {
         let guide = try String(
-            contentsOf: Self.root.appendingPathComponent("Sources/RaftDaemon/Documentation.docc/Operating.md"),
+            contentsOf: Self.root.appendingPathComponent("Sources/RaftDaemon/Documentation.docc/FirstCluster.md"),
             encoding: .utf8)
         let start = try #require(guide.range(of: "<<'YAML'\n")).upperBound
         let end = try #require(guide.range(of: "\nYAML\n")).lowerBound

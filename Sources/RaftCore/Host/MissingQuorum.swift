@@ -40,7 +40,7 @@ extension Driver {
             return
                 "\(needed) of \(half.count) voters are needed; \(nodes) not been heard from for "
                 + "\(shortest / 1_000_000_000) s: start what is down, or see “When the quorum is lost” in the guide "
-                + "“Operating”"
+                + "“Emergencies”"
         }
         return observers.slowness.distantVoter.map { describeRoundTrip(to: $0.id, of: $0.time) }
     }
