@@ -34,7 +34,8 @@ let yams = Target.Dependency.product(name: "Yams", package: "Yams")
 let sources: [Target] = [
     // Consensus.
     module("RaftMembership"),
-    module("RaftCore", ["RaftMembership", "RaftTracing"], c: "CRaftChecksum"),
+    module("RaftCoding"),
+    module("RaftCore", ["RaftMembership", "RaftCoding", "RaftTracing"], c: "CRaftChecksum"),
     .target(name: "CRaftChecksum", path: "Sources/RaftCore/CRaftChecksum"),
 
     // Storage.
@@ -122,6 +123,7 @@ let development: [Target] = [
     module("TestHelpers", [nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
     example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
     tests("RaftMembershipTests", ["RaftMembership"]),
+    tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
     tests("RaftCoreTests", ["RaftCore", "RaftMemory", "RaftTracingSpans"]),
     tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
     tests("RaftMemoryTests", ["RaftMemory", "RaftTracingSpans"]),

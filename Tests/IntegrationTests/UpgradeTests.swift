@@ -1,5 +1,6 @@
 import Foundation
 import RaftClient
+import RaftCoding
 import RaftCore
 import RaftMembership
 import Testing

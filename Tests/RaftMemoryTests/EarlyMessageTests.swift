@@ -1,3 +1,4 @@
+import RaftCoding
 import RaftMembership
 import RaftMemory
 import Synchronization

@@ -62,3 +62,10 @@ extension StateMachine {
         return bytes
     }
 }
+
+extension [UInt8] {
+    /// Appends `bytes`. If this array is empty, it becomes `bytes` without a copy.
+    fileprivate mutating func append(whole bytes: [UInt8]) {
+        if isEmpty { self = bytes } else { append(contentsOf: bytes) }
+    }
+}

@@ -1,3 +1,5 @@
+import RaftCoding
+
 /// The state of a machine at one moment, from which a snapshot is written. It does not change while the machine
 /// continues.
 public protocol SnapshotView: Sendable {

@@ -1,9 +1,13 @@
+public import RaftCoding
+
 // Default codecs: `Codable` types in the binary format of `BinaryCoder`, and types without values.
 
 extension StateMachine where Command: Codable {
+    @inlinable
     public static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) throws {
         try BinaryCoder.append(command, to: &bytes)
     }
+    @inlinable
     public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command {
         try BinaryCoder.decode(Command.self, from: bytes)
     }
@@ -19,9 +23,11 @@ extension StateMachine {
 }
 
 extension StateMachine where Output: Codable {
+    @inlinable
     public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws {
         try BinaryCoder.append(output, to: &bytes)
     }
+    @inlinable
     public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output {
         try BinaryCoder.decode(Output.self, from: bytes)
     }
@@ -33,18 +39,22 @@ extension StateMachine where Output == Void {
 }
 
 extension StateMachine where Query: Codable {
+    @inlinable
     public static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws {
         try BinaryCoder.append(query, to: &bytes)
     }
+    @inlinable
     public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> Query {
         try BinaryCoder.decode(Query.self, from: bytes)
     }
 }
 
 extension StateMachine where Answer: Codable {
+    @inlinable
     public static func encodeAnswer(_ answer: Answer, into bytes: inout [UInt8]) throws {
         try BinaryCoder.append(answer, to: &bytes)
     }
+    @inlinable
     public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer {
         try BinaryCoder.decode(Answer.self, from: bytes)
     }

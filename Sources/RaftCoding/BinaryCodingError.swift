@@ -1,27 +1,27 @@
 /// The reason why a value could not be encoded or bytes could not be decoded. The description is one line.
-package struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConvertible {
+public struct BinaryCodingError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kind of a coding error.
-    package struct Code: Hashable, Sendable, CustomStringConvertible {
-        package let description: String
+    public struct Code: Hashable, Sendable, CustomStringConvertible {
+        public let description: String
 
         /// The bytes are not in the format of ``BinaryCoder``.
-        package static var malformed: Code { Code(description: "malformed") }
+        public static var malformed: Code { Code(description: "malformed") }
         /// The bytes contain a value of another type.
-        package static var mismatch: Code { Code(description: "mismatch") }
+        public static var mismatch: Code { Code(description: "mismatch") }
         /// A required field is missing.
-        package static var missing: Code { Code(description: "missing") }
+        public static var missing: Code { Code(description: "missing") }
         /// Values are nested deeper than ``BinaryCoder/depthLimit``.
-        package static var tooDeep: Code { Code(description: "too deep") }
+        public static var tooDeep: Code { Code(description: "too deep") }
         /// A part is 4 GiB or larger.
-        package static var tooLarge: Code { Code(description: "too large") }
+        public static var tooLarge: Code { Code(description: "too large") }
         /// A type's `encode(to:)` or `init(from:)` breaks the rules of `Encoder` and `Decoder`.
-        package static var misuse: Code { Code(description: "misuse") }
+        public static var misuse: Code { Code(description: "misuse") }
         /// The type itself refused the value.
-        package static var refused: Code { Code(description: "refused") }
+        public static var refused: Code { Code(description: "refused") }
     }
 
-    package let code: Code
-    package let description: String
+    public let code: Code
+    public let description: String
 
     init(code: Code, _ description: String) {
         self.code = code

@@ -1,4 +1,4 @@
-import RaftCore
+import RaftCoding
 
 extension BinaryCoderTests {
     struct Point: Codable, Hashable {

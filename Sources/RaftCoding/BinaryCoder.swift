@@ -38,35 +38,33 @@
 /// Values are nested at most ``depthLimit`` deep. Strings, byte arrays, sequences and structures are shorter than 4
 /// GiB. Invalid bytes never trap: every length is checked before it is used, integers and lengths must be in their
 /// shortest form, fields must be in order, and no bytes may follow the value.
-@usableFromInline
-package enum BinaryCoder {
+public enum BinaryCoder {
     /// The maximum depth of nested values.
-    package static var depthLimit: Int { 64 }
+    public static var depthLimit: Int { 64 }
 
     /// Returns the encoded `value`.
-    /// - Throws: `BinaryCodingError` if the value is nested too deeply or too large, or if its `encode(to:)` breaks the
+    /// - Throws: ``BinaryCodingError`` if the value is nested too deeply or too large, or if its `encode(to:)` breaks the
     ///   rules of `Encoder`; or the error of its `encode(to:)`.
-    package static func encode<Value: Encodable>(_ value: Value) throws -> [UInt8] {
+    public static func encode<Value: Encodable>(_ value: Value) throws -> [UInt8] {
         var bytes: [UInt8] = []
         try append(value, to: &bytes)
         return bytes
     }
 
     /// Appends the encoded `value` to `bytes`. Throws like `encode`.
-    static func append<Value: Encodable>(_ value: Value, to bytes: inout [UInt8]) throws {
+    public static func append<Value: Encodable>(_ value: Value, to bytes: inout [UInt8]) throws {
         if try DirectPath.write(value, to: &bytes) { return }
         do {
             let encoded = try BinaryEncodingContext(depth: 0).encodeAlone(value)
-            bytes.append(whole: encoded)
+            if bytes.isEmpty { bytes = encoded } else { bytes += encoded }
         } catch let error as EncodingError {
             throw BinaryCodingError(error)
         }
     }
 
     /// Decodes a value from `bytes`, which must contain nothing else.
-    /// - Throws: `BinaryCodingError` if they are not a valid value of this type; or the error of its `init(from:)`.
-    @usableFromInline  // so that the default codecs of `StateMachine` can be specialised in the module of a machine
-    package static func decode<Value: Decodable>(
+    /// - Throws: ``BinaryCodingError`` if they are not a valid value of this type; or the error of its `init(from:)`.
+    public static func decode<Value: Decodable>(
         _ type: Value.Type, from bytes: UnsafeRawBufferPointer
     ) throws -> Value {
         let source = BinarySource(buffer: bytes)
@@ -84,15 +82,8 @@ package enum BinaryCoder {
     }
 
     /// Decodes a value from `bytes`, which must contain nothing else.
-    /// - Throws: `BinaryCodingError` if they are not a valid value of this type; or the error of its `init(from:)`.
-    package static func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
+    /// - Throws: ``BinaryCodingError`` if they are not a valid value of this type; or the error of its `init(from:)`.
+    public static func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value {
         try bytes.withUnsafeBytes { raw in try decode(type, from: raw) }
-    }
-}
-
-extension [UInt8] {
-    /// Appends `bytes`. If this array is empty, it becomes `bytes` without a copy.
-    mutating func append(whole bytes: [UInt8]) {
-        if isEmpty { self = bytes } else { append(contentsOf: bytes) }
     }
 }

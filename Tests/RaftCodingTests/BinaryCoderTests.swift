@@ -1,3 +1,4 @@
+import RaftCoding
 import RaftCore
 import Testing
 
