@@ -43,8 +43,8 @@ public enum BinaryCoder {
     public static var depthLimit: Int { 64 }
 
     /// Returns the encoded `value`.
-    /// - Throws: ``BinaryCodingError`` if the value is nested too deeply or too large, or if its `encode(to:)` breaks the
-    ///   rules of `Encoder`; or the error of its `encode(to:)`.
+    /// - Throws: ``BinaryCodingError`` if the value is nested too deeply or too large, or if its `encode(to:)` breaks
+    ///   the rules of `Encoder`; or the error of its `encode(to:)`.
     public static func encode<Value: Encodable>(_ value: Value) throws -> [UInt8] {
         var bytes: [UInt8] = []
         try append(value, to: &bytes)

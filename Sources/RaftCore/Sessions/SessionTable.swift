@@ -1,60 +1,16 @@
 package import RaftMembership
 
-/// The result of a command, kept until the client has received it.
-package struct SessionResult: Hashable, Sendable {
-    package enum Outcome: Hashable, Sendable {
-        /// The machine's encoded output.
-        case output([UInt8])
-        /// The machine refused the command (rule C7), for this reason.
-        case refused(String)
-        /// The command was applied, but its output could not be encoded, for this reason.
-        case lost(String)
-    }
-
-    package var serial: UInt64
-    /// The index of the command in the log.
-    package var index: LogIndex
-    package var outcome: Outcome
-
-    /// The size that counts towards the limit of the session.
-    var size: Int {
-        switch outcome {
-        case .output(let bytes): bytes.count
-        case .refused(let text), .lost(let text): text.utf8.count
-        }
-    }
-
-    /// The approximate memory that a result needs in addition to its bytes.
-    static let overhead = 128
-}
-
-/// The reason why a command of a session is not executed.
-package enum SessionRefusal: Hashable, Sendable {
-    /// The session is not open, or no longer.
-    case expired
-    /// The client has declared that it does not wait for this serial.
-    case answered
-    /// The session has reached its limit for results.
-    case full
-}
-
 /// All client sessions of a group (D§6.3, rule W4). They are part of the replicated state, like the machine.
 ///
 /// The table changes only through log entries, so that it is the same on every node at the same index. Sessions are
 /// linked in the order of their last use, which is also the order in which they expire. The cost of a change does not
 /// depend on the number of sessions.
 package struct SessionTable: Sendable {
-    struct Session: Sendable {
+    private struct Session: Sendable {
         var nonce: UInt64
         /// The time of the last use, on the leaders' clock.
         var lastUsed: UInt64
-        /// The lowest serial without a result. Commands below it are not executed.
-        var lowestUnanswered: UInt64 = 1
-        /// The results, in the order of their serials.
-        var results: [SessionResult] = []
-        var resultBytes = 0
-        /// The memory that counts towards the limit of all sessions.
-        var memory: Int { resultBytes + results.count * SessionResult.overhead }
+        var window = ResultWindow()
         /// The indices of the neighbours in the order of last use; zero at the ends.
         var older = LogIndex.zero
         var newer = LogIndex.zero
@@ -78,17 +34,9 @@ package struct SessionTable: Sendable {
     package func isOpen(_ id: SessionID) -> Bool { sessions[id.index]?.nonce == id.nonce }
 
     /// Whether no session was ever opened.
-    var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty }
+    private var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty }
 
     // MARK: Changes, each by one entry of the log
-
-    package enum Verdict: Hashable, Sendable {
-        /// Apply the command, and pass its result to `record`.
-        case execute
-        /// The command was applied before, with this result.
-        case repeated(SessionResult)
-        case refused(SessionRefusal)
-    }
 
     /// Advances the time to that of an entry. The time never runs backwards, even if the leader changes.
     /// - Returns: The number of sessions that have expired.
@@ -123,43 +71,25 @@ package struct SessionTable: Sendable {
     }
 
     /// Decides whether to execute a command, and drops the results that the client has received.
-    package mutating func begin(_ call: SessionCall) -> Verdict {
+    package mutating func begin(_ call: SessionCall) -> SessionVerdict {
+        guard isOpen(call.session) else { return .refused(.expired) }
         let index = call.session.index
-        guard var session = sessions[index], session.nonce == call.session.nonce else { return .refused(.expired) }
-        // Makes the array unique, so that it is changed in place.
-        sessions[index]?.results = []
-        session.lastUsed = time
-        if call.lowestUnanswered > session.lowestUnanswered {
-            session.lowestUnanswered = call.lowestUnanswered
-            memory -= session.memory
-            var gone = 0
-            while gone < session.results.count, session.results[gone].serial < call.lowestUnanswered {
-                session.resultBytes -= session.results[gone].size
-                gone += 1
-            }
-            session.results.removeFirst(gone)
-            memory += session.memory
-        }
-        let verdict = verdict(on: call.serial, in: session)
-        sessions[index] = session
         // The session that was used last is already the newest.
         if newest != index {
             unlink(index)
             link(index)
         }
-        return verdict
+        sessions[index]?.lastUsed = time
+        changeWindow(of: index) { $0.dropResults(below: call.lowestUnanswered) }
+        guard let window = sessions[index]?.window else { return .refused(.expired) }
+        let verdict = window.verdict(on: call.serial)
+        return verdict == .execute && isFull(window) ? .refused(.full) : verdict
     }
 
-    private func verdict(on serial: UInt64, in session: Session) -> Verdict {
-        if serial < session.lowestUnanswered { return .refused(.answered) }
-        if let known = session.results.last(where: { $0.serial <= serial }), known.serial == serial {
-            return .repeated(known)
-        }
-        guard session.results.count < limits.results, session.resultBytes < limits.resultBytes else {
-            return .refused(.full)
-        }
+    private func isFull(_ window: ResultWindow) -> Bool {
+        if window.results.count >= limits.results || window.bytes >= limits.resultBytes { return true }
         // A session without results may always continue, so that others cannot block it.
-        return session.results.isEmpty || hasRoom(for: 0, beside: session.memory) ? .execute : .refused(.full)
+        return !window.results.isEmpty && !hasRoom(for: 0, beside: window.memory)
     }
 
     /// Returns whether a session that uses `held` bytes of memory may keep another result of `size` bytes.
@@ -175,20 +105,17 @@ package struct SessionTable: Sendable {
     /// Stores the result of an executed command. An output that does not fit is not kept; if the command is repeated,
     /// the client learns only that it was applied.
     package mutating func record(_ result: SessionResult, of call: SessionCall) {
-        let index = call.session.index
-        guard let held = sessions[index]?.memory else { return }
-        var result = result
-        if case .output = result.outcome, !hasRoom(for: result.size, beside: held) {
-            result.outcome = .lost("no room for it")
-        }
-        let place = sessions[index]?.results.lastIndex { $0.serial <= result.serial }
-        if let place, sessions[index]?.results[place].serial == result.serial {
-            sessions[index]?.results[place] = result
-        } else {
-            sessions[index]?.results.insert(result, at: (place ?? -1) + 1)
-            sessions[index]?.resultBytes += result.size
-            memory += result.size + SessionResult.overhead
-        }
+        guard let held = sessions[call.session.index]?.window.memory else { return }
+        let fits = hasRoom(for: result.size, beside: held)
+        changeWindow(of: call.session.index) { $0.add(result, keepsOutput: fits) }
+    }
+
+    /// Changes the results of a session in place, and keeps `memory` up to date.
+    private mutating func changeWindow(of index: LogIndex, _ change: (inout ResultWindow) -> Void) {
+        guard let place = sessions.index(forKey: index) else { return }
+        memory -= sessions.values[place].window.memory
+        change(&sessions.values[place].window)
+        memory += sessions.values[place].window.memory
     }
 
     // MARK: The order of last use
@@ -209,35 +136,74 @@ package struct SessionTable: Sendable {
 
     private mutating func remove(_ index: LogIndex) {
         unlink(index)
-        memory -= sessions[index]?.memory ?? 0
+        memory -= sessions[index]?.window.memory ?? 0
         sessions[index] = nil
     }
+}
 
-    // MARK: For its record
-
-    /// Calls `body` with each session, the least recently used first.
-    func forEach(_ body: (LogIndex, Session) -> Void) {
+// The record of client sessions, in a snapshot and in a durable machine:
+//
+// - version (4, 1); limits: timeout (8), sessions (4), results (4), bytes of results (4); the leaders' time (8)
+// - number of sessions (4), then each session, the least recently used first: index (8), number (8), last use (8),
+//   and its `ResultWindow`
+// - the sessions of members, as `MemberSessions` writes them
+//
+// The record is empty until the first session of a client or a member begins.
+extension SessionTable {
+    package func encode() -> [UInt8] {
+        if isInitial { return [] }
+        var writer = ByteWriter(capacity: 64 + 64 * count)
+        writer.write(UInt32(1))
+        limits.encode(to: &writer)
+        writer.write(time)
+        writer.write(UInt32(clamping: count))
         var index = oldest
         while let session = sessions[index] {
-            body(index, session)
+            writer.write(index.rawValue)
+            writer.write(session.nonce)
+            writer.write(session.lastUsed)
+            session.window.encode(to: &writer)
             index = session.newer
+        }
+        members.encode(to: &writer)
+        return writer.bytes
+    }
+
+    /// Decodes a record.
+    /// - Throws: `StorageError` code `tooNew` for a later version, `damaged` for an invalid record.
+    package init(record bytes: [UInt8]) throws(StorageError) {
+        self.init()
+        if bytes.isEmpty { return }
+        do {
+            try bytes.withUnsafeBytes { try decode($0) }
+        } catch let error as StorageError {
+            throw error
+        } catch {
+            throw StorageError(.damaged, "the record of client sessions \(error)")
         }
     }
 
-    init(limits: SessionLimits, time: UInt64) {
-        self.limits = limits
-        self.time = time
-    }
-
-    /// Adds a session as the most recently used one.
-    /// - Returns: Whether the session is valid at this place.
-    mutating func restore(_ session: Session, at index: LogIndex) -> Bool {
-        guard index > .zero, sessions[index] == nil, session.lastUsed <= time,
-            session.lastUsed >= sessions[newest]?.lastUsed ?? 0
-        else { return false }
-        sessions[index] = session
-        memory += session.memory
-        link(index)
-        return true
+    private mutating func decode(_ bytes: UnsafeRawBufferPointer) throws {
+        var reader = ByteReader(bytes)
+        let version: UInt32 = try reader.read()
+        guard version == 1 else {
+            throw StorageError(.tooNew, "the record of client sessions is of version \(version): upgrade this node")
+        }
+        limits = try SessionLimits(from: &reader)
+        time = try reader.readBounded()
+        for _ in 0..<(try reader.read(UInt32.self)) {
+            let start = reader.offset
+            let index = LogIndex(try reader.readBounded())
+            let session = Session(
+                nonce: try reader.read(), lastUsed: try reader.readBounded(), window: try ResultWindow(from: &reader))
+            guard index > .zero, sessions[index] == nil, session.lastUsed <= time,
+                session.lastUsed >= sessions[newest]?.lastUsed ?? 0
+            else { throw WireError.outOfBounds(start) }
+            sessions[index] = session
+            memory += session.window.memory
+            link(index)
+        }
+        members = try MemberSessions(from: &reader)
+        try reader.finish()
     }
 }

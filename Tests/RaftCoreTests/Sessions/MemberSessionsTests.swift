@@ -20,7 +20,7 @@ struct MemberSessionsTests {
     /// Begins a command, and records its result if it is to be executed.
     private func execute(
         _ call: ForwardedCall, in sessions: inout MemberSessions, output: [UInt8] = [7], limit: Int = 1000
-    ) -> SessionTable.Verdict {
+    ) -> SessionVerdict {
         let verdict = sessions.begin(call)
         if verdict == .execute { sessions.record(Self.result(call.serial, output), of: call, limit: limit) }
         return verdict

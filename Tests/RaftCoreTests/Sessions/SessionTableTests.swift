@@ -31,7 +31,7 @@ struct SessionTableTests {
 
     private func run(
         _ call: SessionCall, at index: LogIndex, in table: inout SessionTable, output: [UInt8]? = nil
-    ) -> SessionTable.Verdict {
+    ) -> SessionVerdict {
         let verdict = table.begin(call)
         if verdict == .execute {
             let bytes = output ?? [UInt8(truncatingIfNeeded: index.rawValue)]
@@ -40,7 +40,7 @@ struct SessionTableTests {
         return verdict
     }
 
-    private func result(_ serial: UInt64, _ index: LogIndex) -> SessionTable.Verdict {
+    private func result(_ serial: UInt64, _ index: LogIndex) -> SessionVerdict {
         .repeated(
             SessionResult(
                 serial: serial, index: index, outcome: .output([UInt8(truncatingIfNeeded: index.rawValue)])))
@@ -134,7 +134,7 @@ struct SessionTableTests {
         var table = table(limits)
         for index: UInt64 in 2...400 { _ = table.open(at: LogIndex(index), nonce: 11, limits) }
         let output = [UInt8](repeating: 0, count: 990)
-        var verdicts: [SessionTable.Verdict] = []
+        var verdicts: [SessionVerdict] = []
         for serial: UInt64 in 1...10 {
             var copy = try SessionTable(record: table.encode())
             #expect(copy.memory == table.memory)
