@@ -10,7 +10,7 @@ struct MachineAccess {
     private(set) var isInline = false
     let gate: ReadGate
     let sessions = SessionGauge()
-    var sessionClock = SessionClock()
+    var sessionClock = LogClock()
     /// The index of the last entry that was passed to the applier.
     var handedThrough: LogIndex
     /// The index of the last entry that the machine must apply.

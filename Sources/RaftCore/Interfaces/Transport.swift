@@ -170,3 +170,61 @@ package struct TransportContext: Sendable {
         self.maximumMessageBytes = maximumMessageBytes
     }
 }
+
+/// The traffic of a transport since it was created.
+public struct TransportStatistics: Hashable, Sendable {
+    /// The number of messages that were written to a connection. Some may not have arrived.
+    public var sent: Int
+    /// The number of messages that were delivered to the node.
+    public var received: Int
+    /// The number of messages that could not be sent: there was no connection, the receiver was another member, or the
+    /// queue was full.
+    public var dropped: Int
+    /// The number of writes to connections. Smaller than `sent` when several messages go together.
+    public var writes: Int
+    /// The number of bytes that were written to connections, greetings included.
+    public var sentBytes: Int
+    /// The number of bytes that were read from connections, greetings included.
+    public var receivedBytes: Int
+    /// The number of connections that are open now, made by either end.
+    public var connections: Int
+
+    public init(
+        sent: Int = 0, received: Int = 0, dropped: Int = 0, writes: Int = 0, sentBytes: Int = 0,
+        receivedBytes: Int = 0, connections: Int = 0
+    ) {
+        self.sent = sent
+        self.received = received
+        self.dropped = dropped
+        self.writes = writes
+        self.sentBytes = sentBytes
+        self.receivedBytes = receivedBytes
+        self.connections = connections
+    }
+}
+
+/// One run of a node's process, with the term that the node has reached and the versions that its release knows.
+///
+/// Members exchange it in the greeting. If a node's data was rolled back or copied, members that have seen a later run
+/// or term notice it (rule M10).
+package struct ProcessRun: Hashable, Sendable {
+    /// The number of times the node was started on its data; zero if unknown. Each number belongs to one run.
+    package var startCounter: UInt64
+    /// A random number, drawn at each start. It distinguishes two runs with the same start counter, one of which uses a
+    /// copy of the data.
+    package var nonce: UInt64
+    /// The node's durable term.
+    package var term: Term
+    /// The versions that the program knows (rule C10).
+    package var versions: Versions
+
+    package init(startCounter: UInt64, nonce: UInt64, term: Term, versions: Versions = .first) {
+        self.startCounter = startCounter
+        self.nonce = nonce
+        self.term = term
+        self.versions = versions
+    }
+
+    /// A run about which nothing is known. It is always accepted.
+    package static let unknown = ProcessRun(startCounter: 0, nonce: 0, term: .zero)
+}

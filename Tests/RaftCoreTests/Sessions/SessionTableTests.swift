@@ -238,7 +238,7 @@ struct SessionTableTests {
 
     @Test("Each leader continues the log's time with its own clock, and it never decreases")
     func clock() {
-        var clock = SessionClock()
+        var clock = LogClock()
         #expect(clock.time(at: Instant(rawValue: 500), in: 3, applied: 0) == 1)
         #expect(clock.time(at: Instant(rawValue: 700), in: 3, applied: 1) == 201)
         // Another node led in between and came further.

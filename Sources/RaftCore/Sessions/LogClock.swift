@@ -3,7 +3,7 @@ import Synchronization
 
 /// The leaders' time, which entries of sessions carry. It continues from the last time in the log, at the pace of the
 /// present leader's clock. It stops without a leader, so that a session does not expire because of a long election.
-struct SessionClock {
+struct LogClock {
     private var term = Term.zero
     private var base: UInt64 = 0
     private var since = Instant.origin
