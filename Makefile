@@ -159,6 +159,7 @@ lint:
 	@scripts/check-structure.py
 	@scripts/check-words.sh
 	@scripts/link-docs.py --check
+	@scripts/add-switches.py --check
 	@! grep -nP 'environment\["(?!SWIFT_RAFT_)' Package.swift || \
 		{ echo "Package.swift also runs in the builds of users: begin its variables with SWIFT_RAFT_"; exit 1; }
 

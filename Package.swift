@@ -90,7 +90,7 @@ let hidden = ["RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum", "CRaftC
 
 let development: [Target] = [
     // Tools.
-    module("RaftProof", ["RaftTesting", "RaftCore", "RaftMembership"], in: "Tools/RaftProof"),
+    module("RaftProof", ["RaftTesting", "RaftCore", "RaftMembership"], in: "Tools/RaftProof", exclude: ["Switches"]),
     program(
         "raft-check",
         core + [
@@ -207,8 +207,10 @@ let package = Package(
 
 // MARK: Kinds of targets
 
-@MainActor func module(_ name: String, _ dependencies: [Target.Dependency] = [], in path: String? = nil) -> Target {
-    .target(name: name, dependencies: dependencies, path: path, swiftSettings: settings)
+@MainActor func module(
+    _ name: String, _ dependencies: [Target.Dependency] = [], in path: String? = nil, exclude: [String] = []
+) -> Target {
+    .target(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: settings)
 }
 
 /// Returns a module with a C target in its folder.

@@ -78,19 +78,10 @@ extension Membership {
     package func goal(
         of changes: [MembershipChange], incarnation: (NodeID) -> Incarnation
     ) throws(MembershipChangeRefused) -> Membership {
-        try goal(of: changes, allowsWitnessMajority: false, incarnation: incarnation)
-    }
-
-    /// Variant of ``goal(of:incarnation:)`` for tests.
-    ///
-    /// - Parameter allowsWitnessMajority: Allows a majority of witnesses, which breaks rule X1.
-    package func goal(
-        of changes: [MembershipChange], allowsWitnessMajority: Bool, incarnation: (NodeID) -> Incarnation
-    ) throws(MembershipChangeRefused) -> Membership {
         var draft = MembershipDraft(self)
         for change in changes { try draft.apply(change, incarnation: incarnation) }
         let goal = try draft.finish()
-        if !allowsWitnessMajority, let objection = goal.witnessLimitError { throw MembershipChangeRefused(objection) }
+        if let objection = goal.witnessLimitError { throw MembershipChangeRefused(objection) }
         return goal
     }
 

@@ -8,7 +8,7 @@ import Synchronization
 struct MutationsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "mutations",
-        abstract: "Breaks each rule on purpose, and shows which checks detect it. Needs a test build.",
+        abstract: "Breaks each rule on purpose, and shows which checks detect it. Needs `make raft-check`.",
         discussion: """
             Prints a line for each rule: its id, the name of the mutation, and what the simulator, the model checker \
             or a test detected. A line starts with SURVIVES if one of them did not detect the mutation, or also fails \
@@ -24,7 +24,7 @@ struct MutationsCommand: ParsableCommand {
 
     func validate() throws {
         guard (1...64).contains(jobs) else { throw ValidationError("--jobs must be between 1 and 64") }
-        try Mutation.requireTestBuild()
+        try Mutation.requireSwitches()
     }
 
     func run() throws {
@@ -76,7 +76,7 @@ struct MutationsCommand: ParsableCommand {
 extension Mutation {
     /// Parses the value of the option `--mutation`.
     static func parse(_ name: String) throws -> Mutation {
-        try requireTestBuild()
+        try requireSwitches()
         guard let mutation = Mutation(rawValue: name) else {
             throw ValidationError("use one of \(allCases.map(\.rawValue).joined(separator: ", "))")
         }
@@ -84,9 +84,11 @@ extension Mutation {
     }
 
     /// Throws if this build cannot break rules.
-    static func requireTestBuild() throws {
-        guard ModelOptions.canMutate else {
-            throw ValidationError("mutations need a test build: swift build --traits default,TestBuild")
-        }
+    static func requireSwitches() throws {
+        guard hasSwitches else { throw NoSwitches() }
     }
+}
+
+private struct NoSwitches: Error, CustomStringConvertible {
+    let description = "mutations need the copy of the sources that has the switches: build it with `make raft-check`"
 }

@@ -15,10 +15,6 @@ package struct EngineLog: Hashable, Sendable {
         var changesHardState: Bool
         /// Whether the disk had no room for the write. Another write must then bring its content (rule D4).
         var isRefused = false
-        #if TestBuild
-            /// The last index of the log when this write was submitted.
-            var lastIndex = LogIndex.zero
-        #endif
     }
 
     package private(set) var terms: TermRuns
@@ -131,9 +127,6 @@ package struct EngineLog: Hashable, Sendable {
         lastWrite.rawValue += 1
         pendingWrites.append(
             PendingWrite(id: lastWrite, firstIndex: firstIndex, changesHardState: changesHardState))
-        #if TestBuild
-            pendingWrites[pendingWrites.count - 1].lastIndex = last.index
-        #endif
         return lastWrite
     }
 
@@ -149,18 +142,6 @@ package struct EngineLog: Hashable, Sendable {
         flushed = lowest.previous
         return true
     }
-
-    #if TestBuild
-        /// Records a completion incorrectly, for tests: for all writes before it too (rule L11), or for entries that
-        /// were rewritten since (rule L9).
-        mutating func persisted(_ id: WriteID, breaking rule: Mutation) -> Bool {
-            guard let write = pendingWrites.first(where: { $0.id == id }), persisted(id) else { return false }
-            if write.firstIndex != nil || rule == .completionByIndex {
-                flushed = max(flushed, min(write.lastIndex, last.index))
-            }
-            return true
-        }
-    #endif
 
     mutating func evict(downTo limit: Int) { cache.evict(downTo: limit, through: flushed) }
 }

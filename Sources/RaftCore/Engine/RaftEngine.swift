@@ -137,14 +137,12 @@ package struct RaftEngine: Hashable, Sendable {
         appliedIndex = recovered.snapshot == nil ? covered : .zero
         configurations = [.none]
         // The snapshot has the configuration even after its log entry was purged (rule S4).
-        if !options.breaks(.forgetCompactedConfiguration) {
-            if let logged = recovered.snapshot?.configuration, logged.id.index <= recovered.terms.base.index {
-                configurations.append(logged)
-            }
+        if let logged = recovered.snapshot?.configuration, logged.id.index <= recovered.terms.base.index {
+            configurations.append(logged)
         }
         configurations += recovered.configurations
         let membership = configurations.last?.membership ?? Membership()
-        quorum = options.quorum(of: membership)
+        quorum = membership.quorum
         ownSlot = membership.slot(of: hardState.member)
         isVoter = membership.isVoter(hardState.member)
         times = Times(seed: seed)
@@ -261,9 +259,6 @@ package struct RaftEngine: Hashable, Sendable {
         if let damage { effects.append(.trace(.logDamaged(damage))) }
         if let newest = snapshots.newest { effects.append(.restore(newest)) }
         orderApply()
-        if breaks(.leadAloneWithoutElection) {
-            if quorum.isSingle, hard.votedFor == member { becomeLeader() }
-        }
     }
 
     /// Returns whether to process a message, by its sender, its addressee and the state of this node.
@@ -307,7 +302,7 @@ package struct RaftEngine: Hashable, Sendable {
 
     private mutating func persisted(_ id: WriteID) {
         let wasHardStatePending = log.isHardStatePending
-        guard recordCompletion(of: id) else { return }
+        guard log.persisted(id) else { return }
         if let done = times.writes.firstIndex(where: { $0.id == id }) { times.writes.take(at: done) }
         log.evict(downTo: options.cacheBytes)
         if room.isFull { noteRetried(id) }
@@ -323,15 +318,6 @@ package struct RaftEngine: Hashable, Sendable {
         }
         orderApply()
         resumeSnapshotCalls()
-    }
-
-    private mutating func recordCompletion(of id: WriteID) -> Bool {
-        #if TestBuild
-            if let rule = options.mutation, rule == .completionByIndex || rule == .completionsInOrder {
-                return log.persisted(id, breaking: rule)
-            }
-        #endif
-        return log.persisted(id)
     }
 
     private mutating func hardStateBecameDurable() {
@@ -421,7 +407,7 @@ package struct RaftEngine: Hashable, Sendable {
     /// Updates the stored values that depend on the configuration in effect.
     mutating func noteMembership() {
         let membership = membership
-        quorum = options.quorum(of: membership)
+        quorum = membership.quorum
         ownSlot = membership.slot(of: member)
         isVoter = membership.isVoter(member)
     }
@@ -433,10 +419,7 @@ package struct RaftEngine: Hashable, Sendable {
     }
 
     private func isSuperseded(_ member: Member) -> Bool {
-        if breaks(.acceptSuperseded) { return false }
-        return membership.highestIncarnations.contains {
-            $0.id == member.id && $0.incarnation > member.incarnation
-        }
+        membership.highestIncarnations.contains { $0.id == member.id && $0.incarnation > member.incarnation }
     }
 
     /// The other members of the effective configuration.

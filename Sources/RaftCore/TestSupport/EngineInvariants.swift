@@ -34,18 +34,16 @@ extension RaftEngine {
             try require(
                 zip(configurations, configurations.dropFirst()).allSatisfy { $0.id.index < $1.id.index },
                 "configurations follow the log (M2)")
-            try require(options.isQuorum(quorum, of: membership), "the quorum follows the configuration (C3)")
+            try require(membership.hasQuorum(quorum), "the quorum follows the configuration (C3)")
             try require(
                 ownSlot == membership.slot(of: member) && isVoter == membership.isVoter(member),
                 "this node's slot and vote follow the configuration (M2)")
             if let owedVote { try require(owedVote.term <= term, "a vote is owed for a later term (V5)") }
             if role == .candidate { try require(hard.votedFor == member, "a candidate voted for itself (V3)") }
-            if !breaks(.overlapChanges) {
-                // A new leader may not know yet that configurations from earlier terms are committed.
-                try require(
-                    configurations.count <= 2 || role != .leader || effective.id.term != term,
-                    "a leader has at most one uncommitted configuration (M1)")
-            }
+            // A new leader may not know yet that configurations from earlier terms are committed.
+            try require(
+                configurations.count <= 2 || role != .leader || effective.id.term != term,
+                "a leader has at most one uncommitted configuration (M1)")
             if role == .leader {
                 try require(leader == member && hard.votedFor == member, "a leader voted for itself (V3)")
                 try require(

@@ -62,6 +62,9 @@ package enum Mutation: String, CaseIterable, Sendable {
     case deliverBeforeGreeting, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
     case carryAllWithoutCluster, ignoreObjections, skipFrameChecksum, unboundedFrames, admitAnyUser
     case unboundedQueue, keepForAbsentPeers, redialWithoutPause
+
+    /// Whether this build was made from the copy of the sources that has the switches.
+    package static let hasSwitches = false
 }
 
 extension EngineOptions {
@@ -73,22 +76,6 @@ extension EngineOptions {
         #else
             false
         #endif
-    }
-}
-
-extension EngineOptions {
-    /// Returns the quorum rule of a configuration (rule C3).
-    @inline(__always)
-    func quorum(of membership: Membership) -> Quorum {
-        if breaks(.countLearners) { return Quorum(incoming: Array(membership.members.indices)) }
-        if breaks(.ignoreOldHalf) { return Quorum(incoming: membership.quorum.incoming) }
-        return membership.quorum
-    }
-
-    func isQuorum(_ quorum: Quorum, of membership: Membership) -> Bool {
-        if breaks(.countLearners) { return quorum == self.quorum(of: membership) }
-        if breaks(.ignoreOldHalf) { return quorum == self.quorum(of: membership) }
-        return membership.hasQuorum(quorum)
     }
 }
 

@@ -22,6 +22,7 @@
         func caught(at position: Int) throws {
             let (rule, holds) = Self.rules[position]
             #expect(try holds(RaftOptions()))
+            guard Mutation.hasSwitches else { return }
             var options = RaftOptions()
             options.mutation = rule
             #expect(try !holds(options), "the test does not find the mutation \(rule)")

@@ -203,7 +203,9 @@ struct ByHandTests {
             (.announceBeforeDurable, { try await killedWhileForming(1, $0) }),
         ]
 
-        @Test("These tests detect rules that are broken on purpose (V9, V10, M9)", arguments: planted.indices)
+        @Test(
+            "These tests detect rules that are broken on purpose (V9, V10, M9)", .enabled(if: Mutation.hasSwitches),
+            arguments: planted.indices)
         func mutation(position: Int) async throws {
             let (rule, story) = Self.planted[position]
             var options = ClusterOptions()

@@ -34,12 +34,4 @@ package struct ModelOptions: Sendable {
         return EngineOptions(options)
     }
 
-    /// Whether this build can break rules on purpose.
-    package static var canMutate: Bool {
-        #if TestBuild
-            true
-        #else
-            false
-        #endif
-    }
 }

@@ -9,14 +9,7 @@ extension RaftEngine {
     /// one: until its removal is committed, it may be the only node that can lead (rule V12, D§4.2.2). A node with a
     /// damaged log (rule D3) and a witness (rule X3) never campaign.
     package var mayCampaign: Bool {
-        if !breaks(.campaignAfterRemoval) {
-            if isRemoved { return false }
-        }
-        if !breaks(.campaignDamaged) {
-            if damage != nil { return false }
-        }
-        if breaks(.campaignAsWitness) { return configurations.contains { $0.membership.isVoter(member) } }
-        return copy != .positions
+        !isRemoved && damage == nil && copy != .positions
             && configurations.contains { logged in
                 guard let slot = logged.membership.slot(of: member) else { return false }
                 return logged.membership.isVoter(member) && !logged.membership.members[slot].isWitness
@@ -39,12 +32,6 @@ extension RaftEngine {
             )
             return
         }
-        if breaks(.transferForEver) {
-            if let former = candidacy?.transferredFrom, former != .zero {
-                startElection(transferredFrom: former)
-                return
-            }
-        }
         startPreVote()
     }
 
@@ -54,8 +41,7 @@ extension RaftEngine {
         // A node that could not serve clients should lead only if no other node can (rules C11, D4).
         let priority = canServe ? options.electionPriority : 0
         let priorityDelay = UInt64(10 - priority) * options.electionTimeout.upperBound / 10
-        var left = 3 - min(3, times.electionTimeouts)
-        if breaks(.keepPriority) { left = 3 }
+        let left = 3 - min(3, times.electionTimeouts)
         times.election = now + times.random.next(in: options.electionTimeout) + priorityDelay * left / 3
     }
 
@@ -86,9 +72,6 @@ extension RaftEngine {
         beginCampaign(transferredFrom: transferredFrom)
         effects.append(.trace(.electionStarted(term, isPreVote: false)))
         persist(hardStateChanged: true)
-        if breaks(.requestVotesBeforePersist) {
-            for peer in others { requestVote(of: peer, term: term, isPreVote: false) }
-        }
     }
 
     /// Requests votes, now that the candidate's own vote is durable (rule V2).
@@ -99,7 +82,7 @@ extension RaftEngine {
         countOwnVote()
         for peer in others { requestVote(of: peer, term: term, isPreVote: false) }
         // A single voter wins at this moment (rule V8).
-        if !breaks(.singleVoterWaits) { countVotes() }
+        countVotes()
     }
 
     private mutating func beginCampaign(transferredFrom: Term) {
@@ -145,15 +128,10 @@ extension RaftEngine {
         // entered yet.
         if reply.term > term { return adoptTerm(reply.term, from: voter) }
         let asked = role == .preCandidate ? term.next : term
-        var isAnswer =
-            reply.isPreVote == (role == .preCandidate) && reply.round == campaign && reply.askedTerm == asked
-        if breaks(.countLateVotes) { isAnswer = true }
+        let isAnswer = reply.isPreVote == (role == .preCandidate) && reply.round == campaign && reply.askedTerm == asked
         guard role == .preCandidate || role == .candidate, isAnswer, reply.isGranted,
             let slot = membership.slot(of: voter), let votes = candidacy?.votes, slot < votes.count
         else { return }
-        if breaks(.countVoteTwice) {
-            if votes[slot], let other = votes.firstIndex(of: false) { candidacy?.votes[other] = true }
-        }
         candidacy?.votes[slot] = true
         countVotes()
     }
@@ -164,9 +142,6 @@ extension RaftEngine {
         tellIfRemoved(candidate, answering: request.round)
         let isUpToDate = isUpToDate(request.last)
         if request.isPreVote {
-            if breaks(.adoptTermOnPreVote) {
-                if request.term > term { adopt(request.term) }
-            }
             // A pre-vote has no side effects (rule V6).
             let isGranted = request.term > term && isUpToDate && !isLoyal() && !isBound(by: request)
             reply(to: request, from: candidate, isGranted: isGranted)
@@ -193,15 +168,12 @@ extension RaftEngine {
         change(role: .follower, leader: leader)
         resetElectionDeadline()
         owedVote = OwedVote(candidate: candidate, term: term, round: request.round)
-        if breaks(.grantVoteBeforePersist) { sendOwedVote() }
         if !log.isHardStatePending { sendOwedVote() }
     }
 
     /// Whether a candidate's log is at least as up-to-date as this node's (§5.4.1, rule V4). Damaged entries count too,
     /// because this node had them. If the end of the log is unknown, no candidate gets this node's vote (rule D3).
     private func isUpToDate(_ candidate: LogID) -> Bool {
-        if breaks(.compareLogsByIndex) { return candidate.index >= log.last.index }
-        if breaks(.voteByIntactLog) { return candidate >= log.last }
         guard let damage else { return candidate >= log.last }
         // Entries that a leader has sent again may be later than the damaged entries behind them.
         return damage.last.map { candidate >= max($0, log.last) } ?? false
@@ -210,17 +182,13 @@ extension RaftEngine {
     /// Whether the current leader asked for this election itself, as part of a leadership transfer. This holds only for
     /// the election that directly follows the leader's term, and not for a later attempt (rule T2).
     private func isTransferred(_ request: VoteRequest) -> Bool {
-        if breaks(.transferForEver) {
-            if request.transferredFrom != .zero { return true }
-        }
-        return request.transferredFrom != .zero && term <= request.transferredFrom
+        request.transferredFrom != .zero && term <= request.transferredFrom
             && request.term == request.transferredFrom.next
     }
 
     /// Whether this node heard from its leader, or as a leader from a quorum, within the minimum election timeout (rule
     /// V9).
     private func isLoyal() -> Bool {
-        if breaks(.ignoreStickiness) { return false }
         if role == .leader { return hasLiveQuorum(within: options.electionTimeout.lowerBound) }
         guard leader != nil, let contact = times.lastLeaderContact else { return false }
         return now - contact < options.electionTimeout.lowerBound
@@ -256,12 +224,11 @@ extension RaftEngine {
         hard.votedFor = nil
         enteredTerm()
         becomeFollower(of: newLeader)
-        if !breaks(.raiseTermWithoutPersist) { persist(hardStateChanged: true) }
+        persist(hardStateChanged: true)
     }
 
     /// Adopts the higher term in a reply if its sender is a member (rules V9, V14).
     mutating func adoptTerm(_ newTerm: Term, from sender: Member) {
-        if breaks(.ignoreTermInReplies) { return }
         if isMember(sender) { adopt(newTerm) }
     }
 
@@ -277,7 +244,6 @@ extension RaftEngine {
     /// Becomes a follower. The node keeps its vote in this term (rule V3).
     mutating func becomeFollower(of newLeader: Member?) {
         if role == .leader { leaveLeadership() }
-        if breaks(.forgetVoteOnStepDown) { hard.votedFor = nil }
         change(role: .follower, leader: newLeader)
         resetElectionDeadline()
     }
@@ -296,7 +262,7 @@ extension RaftEngine {
 
     /// Ends the leadership: first answers all calls that wait for it (rules R3, W2), then removes its state.
     private mutating func leaveLeadership() {
-        if !breaks(.forgetReadsOnStepDown) { failReads(.notLeader(nil)) }
+        failReads(.notLeader(nil))
         endChange(
             .rejected(.notLeader(nil)),
             orUnknown: "leadership was lost before the change was complete: the next leader finishes what is appended")
@@ -319,7 +285,8 @@ extension RaftEngine {
     private mutating func change(role newRole: EngineRole, leader newLeader: Member?) {
         if newRole != role {
             role = newRole
-            if newRole == .follower || newRole == .leader { endCandidacy() }
+            // A former leader's request must not count again in later elections.
+            if newRole == .follower || newRole == .leader { candidacy = nil }
             effects.append(.trace(.roleChanged(newRole, term)))
         }
         if newLeader != leader {
@@ -329,12 +296,6 @@ extension RaftEngine {
             effects.append(.trace(.leaderChanged(newLeader, term)))
             if let newLeader { noteSuccessor(newLeader) }
         }
-    }
-
-    private mutating func endCandidacy() {
-        // Otherwise this node could use the former leader's request again in later elections.
-        if breaks(.transferForEver) { return }
-        candidacy = nil
     }
 
     // MARK: Check-quorum
@@ -372,7 +333,6 @@ extension RaftEngine {
     /// Withholds votes after a start, because a promise from before it may still be valid. This lasts as long as the
     /// largest promise ever given (rule R6).
     mutating func abstain() {
-        if breaks(.voteAfterRestart) { return }
         times.abstainsUntil = now + hard.largestPromise
         guard isAbstaining(), hard.startCounter > 1, !membership.isEmpty else { return }
         effects.append(.trace(.votesWithheld(milliseconds: hard.largestPromise / 1_000_000)))
@@ -395,13 +355,8 @@ extension RaftEngine {
     /// Whether a promise forbids this vote. The promise stays valid in later terms, because any message can raise the
     /// term. It ends when the leader that received it, or a later one, transfers its leadership (rule R5).
     func isBound(by request: VoteRequest) -> Bool {
-        if breaks(.ignoreStickiness) { return false }
         if isAbstaining() { return true }
-        if breaks(.forgetPromise) { return false }
         guard now < times.promiseEnds else { return false }
-        if breaks(.transferForEver) {
-            if request.transferredFrom != .zero { return false }
-        }
         let isReleased =
             request.transferredFrom != .zero && times.promiseTerm <= request.transferredFrom
             && request.term == request.transferredFrom.next

@@ -51,11 +51,8 @@ extension RaftEngine {
         var best: Int?
         for slot in membership.members.indices {
             let record = membership.members[slot]
-            if !breaks(.transferToWitness) {
-                if record.isWitness { continue }
-            }
-            guard record.member != member, membership.voters.contains(record.member.id), isInTouch(slot),
-                obstacleToServing(slot) == nil, isEligible(slot)
+            guard !record.isWitness, record.member != member, membership.voters.contains(record.member.id),
+                isInTouch(slot), obstacleToServing(slot) == nil, isEligible(slot)
             else { continue }
             if best.map({ rank(slot) > rank($0) }) ?? true { best = slot }
         }

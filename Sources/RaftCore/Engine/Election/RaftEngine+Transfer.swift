@@ -32,8 +32,7 @@ extension RaftEngine {
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
         switch membership.kind(of: target) {
         case .learner: return "node \(target) is a learner: it cannot lead"
-        case .witness:
-            if !breaks(.transferToWitness) { return "node \(target) is a witness: it cannot lead" }
+        case .witness: return "node \(target) is a witness: it cannot lead"
         default: break
         }
         if let obstacle = obstacleToServing(slot) { return obstacle }
@@ -47,7 +46,6 @@ extension RaftEngine {
 
     /// Transfers leadership because the committed configuration has this leader as a learner or not at all (rule M4).
     mutating func handOver() {
-        if breaks(.leadFromOutside) { return }
         guard transfer == nil else { return }
         guard let slot = bestSuccessor() else {
             becomeFollower(of: nil)
@@ -87,10 +85,7 @@ extension RaftEngine {
         send(.timeoutNow(TimeoutNow(term: term, last: log.last, isChosen: isChosen)), to: pending.target)
     }
 
-    private func hasWholeLog(_ slot: Int) -> Bool {
-        if breaks(.transferToLaggard) { return true }
-        return peers[slot].matchIndex == log.last.index
-    }
+    private func hasWholeLog(_ slot: Int) -> Bool { peers[slot].matchIndex == log.last.index }
 
     /// Chooses another target, because the current one could not serve clients (rules C11, D4). The deadline of the
     /// transfer stays the same.
@@ -158,10 +153,7 @@ extension RaftEngine {
         guard role == .follower, message.term == term, leader == sender, log.last == message.last, mayCampaign,
             !isAbstaining(), !isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
-        if halt != nil || times.succession.own.isStopping { return }
-        if !breaks(.transferToFull) {
-            if room.isFull { return }
-        }
+        if halt != nil || times.succession.own.isStopping || room.isFull { return }
         if message.isChosen { times.succession.chosenTerm = term.next }
         startElection(transferredFrom: term)
     }

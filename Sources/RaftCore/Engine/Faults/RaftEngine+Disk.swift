@@ -63,7 +63,6 @@ extension RaftEngine {
 
     mutating func diskProbed(_ hasRoom: Bool) {
         guard room.isFull, room.retried == nil else { return }
-        if breaks(.stayFull) { return askLater() }
         guard hasRoom else { return askLater() }
         guard let first = log.firstRefused else {
             // No refused entry is left, because a new leader's log replaced them.
@@ -91,7 +90,6 @@ extension RaftEngine {
     mutating func takeRefusedAlong(
         truncateAfter: inout LogIndex?, entries: inout EntryBatch, hardStateChanged: inout Bool
     ) {
-        if breaks(.writePastRefused) { return }
         guard let first = log.firstRefused else { return }
         let unwritten = log.gatherUnwritten(from: first)
         truncateAfter = max(first.previous, log.base.index)
@@ -150,16 +148,12 @@ extension RaftEngine {
     }
 
     /// Whether this peer's disk has room for entries, so that the peer could lead.
-    func hasRoomToLead(_ slot: Int) -> Bool {
-        if breaks(.transferToFull) { return true }
-        return !peers[slot].lacksRoom
-    }
+    func hasRoomToLead(_ slot: Int) -> Bool { !peers[slot].lacksRoom }
 
     // MARK: A disk that hangs
 
     /// Whether the oldest pending write takes too long (rule D5).
     func isDiskStalled() -> Bool {
-        if breaks(.leadWithHungDisk) { return false }
         guard let oldest = times.writes.first else { return false }
         return now - oldest.submitted > options.diskStall
     }

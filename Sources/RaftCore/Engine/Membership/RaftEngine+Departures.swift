@@ -36,7 +36,6 @@ extension RaftEngine {
         }
         // A removed node whose id now belongs to another incarnation does not exist any more.
         for var peer in known where membership.slot(of: peer.member.id) == nil && peer.member != member {
-            if breaks(.forgetDeparting) { continue }
             if peer.departure == nil {
                 peer.departure = Departure(
                     configuration: effective.id.index, addresses: addresses(of: peer.member))
@@ -106,21 +105,17 @@ extension RaftEngine {
     /// node connects or asks for votes, whatever the answer to its request is. Learners never ask for votes.
     /// - Parameter number: The number of the peer's question; zero if the peer asked nothing.
     mutating func tellIfRemoved(_ peer: Member, answering number: UInt64 = 0) {
-        var known = committed
-        var belongs = isMember(peer)
-        if breaks(.tellUncommittedRemoval) {
-            known = effective
-            belongs = known.membership.slot(of: peer) != nil
+        let known = committed
+        guard !isMember(peer), !known.membership.isEmpty, known.membership.highestIncarnations.contains(peer) else {
+            return
         }
-        guard !belongs, !known.membership.isEmpty, known.membership.highestIncarnations.contains(peer) else { return }
         send(.removed(Removed(configuration: known.id, answers: number)), to: peer)
     }
 
     mutating func receive(_ message: Removed, from sender: Member) {
         let named = configurations.last { $0.membership.slot(of: member) != nil }?.id ?? lastNamed
         guard !isRemoved, named > .zero, message.configuration.index > named.index else { return }
-        var isAnswer = message.answers == question || (message.answers == campaign && campaign > 0)
-        if breaks(.believeUnasked) { isAnswer = true }
+        let isAnswer = message.answers == question || (message.answers == campaign && campaign > 0)
         guard isAnswer else {
             // The sender's information may be old, so ask all members (rule N6). An answer that comes too late is
             // repeated at the next campaign.
@@ -164,7 +159,6 @@ extension RaftEngine {
     /// in the configuration. Each step can be continued from the configuration alone, so any leader can finish it.
     /// Returns true if a step was appended.
     mutating func takeInReturned() -> Bool {
-        if breaks(.leaveReturnedOut) { return false }
         guard transfer == nil else { return false }
         for peer in incarnations where isReturned(peer) {
             guard let slot = progress.firstIndex(where: { $0.member.id == peer.id && $0.departure == nil }),
@@ -200,7 +194,6 @@ extension RaftEngine {
     /// - Returns: whether the incarnation of `peer` is outdated and the peer was told so.
     @discardableResult
     mutating func tellIfOutdated(_ peer: Member, answering number: UInt64 = 0) -> Bool {
-        if breaks(.leaveOutdatedOut) { return false }
         // If the recorded member still answers, `peer` is a different node that was started with the same id.
         guard role == .leader, let highest = highestIncarnation(above: peer),
             !isHeard(peer.id)
@@ -235,8 +228,7 @@ extension RaftEngine {
         guard addressee == member, message.highest >= member.incarnation, formation?.forming == nil, !isRemoved,
             !configurations.contains(where: { $0.membership.slot(of: member) != nil })
         else { return }
-        var isAnswer = message.answers == question || message.answers > 0 && message.answers == formation?.nonce
-        if breaks(.believeUnasked) { isAnswer = true }
+        let isAnswer = message.answers == question || message.answers > 0 && message.answers == formation?.nonce
         guard isAnswer else { return ask([sender.id]) }
 
         let former = member

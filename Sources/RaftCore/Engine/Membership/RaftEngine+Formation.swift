@@ -163,9 +163,7 @@ extension RaftEngine {
     /// Writes the first entry of the cluster, once every named member has answered that it has no data.
     private mutating func formIfAllAnswered() {
         guard var formation, formation.isInitiator, formation.forming == nil, isPristine else { return }
-        var hasAllAnswers = formation.missing.isEmpty
-        if breaks(.formWithoutAllAnswers) { hasAllAnswers = hasAllAnswers || formation.answers.count > 1 }
-        guard hasAllAnswers else { return }
+        guard formation.missing.isEmpty else { return }
         guard var membership = try? membershipOf(formation.members, answers: formation.answers) else { return }
         membership.versions = formation.versions
         let cluster = ClusterID(high: times.random.next() | 1, low: times.random.next())
@@ -184,7 +182,6 @@ extension RaftEngine {
         configurations.append(LoggedMembership(id: log.last, membership: membership))
         noteMembership()
         persist(entries: batch, hardStateChanged: true)
-        if breaks(.announceBeforeDurable) { formationBecameDurable() }
     }
 
     /// Announces this node's new identity and cluster, now that they are durable.
@@ -206,10 +203,6 @@ extension RaftEngine {
     ) {
         // The message is valid only for the member that answered that it has no data, and only while that is true.
         guard addressee == member, mayBeAdopted(by: sender) else { return }
-        if breaks(.believeUnasked) {
-            join(adopt.cluster)
-            return
-        }
         // Any node that connects can send this message, so only the answer to a question is believed (rule N6).
         ask([sender.id])
     }
@@ -227,7 +220,6 @@ extension RaftEngine {
         times.formation = .distantFuture
         effects.append(.trace(.clusterAdopted(cluster)))
         persist(hardStateChanged: true)
-        if breaks(.announceBeforeDurable) { formationBecameDurable() }
     }
 
     /// Ends the formation on a waiting member when it receives a configuration. This may be a later one than the first,

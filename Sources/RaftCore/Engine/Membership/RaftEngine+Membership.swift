@@ -33,7 +33,7 @@ extension RaftEngine {
         // Refuse an impossible change at once. For this check, a new member that has not reported its incarnation
         // counts as a new incarnation.
         do {
-            _ = try membership.goal(of: request.changes, allowsWitnessMajority: breaks(.allowWitnessMajority)) { id in
+            _ = try membership.goal(of: request.changes) { id in
                 request.known.first { $0.id == id }?.incarnation ?? Incarnation(maximumWireValue - 1)
             }
         } catch {
@@ -150,16 +150,10 @@ extension RaftEngine {
 
     /// Appends the next step of a change, once the last configuration is committed (rule M1).
     mutating func advanceMembership() {
-        guard role == .leader else { return }
-        if !breaks(.changeBeforeNoOp) {
-            guard commitIndex >= termStart else { return }
-        }
-        if !breaks(.overlapChanges) {
-            guard configurations.count == 1 else { return }
-        }
+        guard role == .leader, commitIndex >= termStart, configurations.count == 1 else { return }
         if let left = membership.leavingJoint() {
             // Any leader completes a joint configuration once both majorities have committed it (rule M3).
-            if !breaks(.leaveJointUnfinished) { append(left) }
+            append(left)
             return
         }
         if change != nil {
@@ -200,16 +194,12 @@ extension RaftEngine {
 
     private func objection(_ next: Membership) -> String? {
         // The limit of witnesses also applies to each step of a change (rule X1).
-        if !breaks(.allowWitnessMajority) {
-            if let objection = next.witnessLimitError { return objection }
-        }
-        return missingQuorum(of: next)
+        next.witnessLimitError ?? missingQuorum(of: next)
     }
 
     /// Returns the reason why a change must wait: too many of the new voters do not answer. They could not form a
     /// quorum, and the cluster would stop (rule Q1). Returns nil if the change can begin.
     private func missingQuorum(of next: Membership) -> String? {
-        if breaks(.joinTheDead) { return nil }
         guard next.isJoint, next.members.count <= progress.count else { return nil }
         func answers(_ slot: Int) -> Bool {
             if peers[slot].member == member { return true }
@@ -242,9 +232,7 @@ extension RaftEngine {
             return goal
         }
         do {
-            return try membership.goal(
-                of: pending.request.changes, allowsWitnessMajority: breaks(.allowWitnessMajority)
-            ) { id in
+            return try membership.goal(of: pending.request.changes) { id in
                 pending.answers.last { $0.id == id }?.incarnation ?? .unknown
             }
         } catch {

@@ -83,7 +83,6 @@ extension RaftEngine {
         var common = knownVersions
         for (slot, record) in membership.members.enumerated() where record.member != member {
             var known = isInTouch(slot) ? versions(of: record.member.id) ?? .first : .first
-            if breaks(.raiseVersionEarly) { known = knownVersions }
             // A witness applies no commands. It learns that it is one from the first command.
             if record.isWitness, copy != nil { known.machine = common.machine }
             common.lower(to: known)

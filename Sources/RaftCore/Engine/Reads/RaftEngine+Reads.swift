@@ -8,19 +8,10 @@ extension RaftEngine {
     func ensureLeading() -> Rejection? { role == .leader ? nil : rejection }
 
     /// Whether this leader has committed an entry of its term. Reads wait until then (rule C8).
-    var isServing: Bool {
-        if breaks(.serveBeforeNoOp) { return true }
-        return commitIndex >= termStart
-    }
-
-    /// Whether this node has no state to read, because it is a witness (rule X3).
-    var isWithoutState: Bool {
-        if breaks(.readAtWitness) { return false }
-        return isWitness
-    }
+    var isServing: Bool { commitIndex >= termStart }
 
     mutating func requestRead(_ id: ReadID, _ kind: ReadKind) {
-        if isWithoutState {
+        if isWitness {
             effects.append(.readFailed(id, .witness))
             return
         }
@@ -64,7 +55,6 @@ extension RaftEngine {
 
     /// Returns the proof for a read that needs no round of heartbeats; nil if it needs one.
     private func immediateProof(of kind: ReadKind) -> ReadProof? {
-        if breaks(.readWithoutRound) { return .round }
         switch kind {
         // No other node can lead before the lease ends (rule R4).
         case .lease: return now < endOfLease ? .lease : nil
@@ -115,8 +105,7 @@ extension RaftEngine {
     mutating func releaseReads() {
         releaseFollowerReads()
         guard !leadership.reads.confirmed.isEmpty else { return }
-        var visible = applySubmitted
-        if breaks(.readBeforeApplied) { visible = log.last.index }
+        let visible = applySubmitted
         leadership.reads.confirmed.removeAll { read in
             guard read.index <= visible, case .call(let id) = read.asker else { return false }
             effects.append(.readReady(id, read.proof))
@@ -149,13 +138,9 @@ extension RaftEngine {
     /// The time when this leader's lease ends, by its own clock; the origin if it has no lease. It is computed after
     /// each step from the promises of a quorum in the effective configuration.
     var endOfLease: Instant {
-        guard role == .leader, isServing, options.leaseDrift < 100 else { return .origin }
-        if !breaks(.keepLeaseAfterTransfer) {
-            if hasHandedOver { return .origin }
-        }
+        guard role == .leader, isServing, options.leaseDrift < 100, !hasHandedOver else { return .origin }
         // Copied once, because the search reads each peer several times.
         let (peers, own) = (progress, ownSlot)
-        if breaks(.leaseFromMinority) { return peers.map(\.promiseEnd).max() ?? .origin }
         let promised = quorum.greatestReached(lowest: Instant.origin) { slot in
             slot == own ? .distantFuture : peers[slot].promiseEnd
         }
@@ -165,7 +150,6 @@ extension RaftEngine {
     /// The time when the oldest pending write is late. After that, the other nodes may elect a leader while this one
     /// waits for its disk, so the lease must end (rule D5). `distantFuture` if they cannot elect one without this node.
     private var endByDisk: Instant {
-        if breaks(.leadWithHungDisk) { return .distantFuture }
         guard let oldest = times.writes.first, canOthersElect else { return .distantFuture }
         return oldest.submitted + options.diskStall + 1
     }
@@ -202,10 +186,7 @@ extension RaftEngine {
     }
 
     private mutating func renewPromise(of slot: Int, _ promise: UInt64, sentAt sent: Instant) {
-        var sent = sent
-        if breaks(.leaseFromReceipt) { sent = now }
-        var counted = promise / 100 * UInt64(100 - options.leaseDrift)
-        if breaks(.ignoreDrift) { counted = promise }
+        let counted = promise / 100 * UInt64(100 - options.leaseDrift)
         peers[slot].times.renewPromise(of: counted, sentAt: sent)
     }
 
@@ -215,9 +196,6 @@ extension RaftEngine {
         _ id: ReadID, _ kind: ReadKind, otherwise why: Rejection
     ) {
         let read = FollowerReads.Read(id: id, kind: kind)
-        if breaks(.readAtOwnCommit) {
-            if kind == .follower { return effects.append(.readReady(id, .round)) }
-        }
         noteVisible()
         if case .stale(let atMost) = kind, let visible = times.visible, now - visible.asked <= atMost {
             effects.append(.readReady(id, .age(since: visible.asked, atMost: atMost)))
@@ -285,7 +263,7 @@ extension RaftEngine {
         noteVisible()
         guard !followerReads.answered.isEmpty else { return }
         // This node may have learned meanwhile that it is a witness, which has no state to read (rule X3).
-        if isWithoutState {
+        if isWitness {
             for answered in followerReads.answered { fail(answered.read, .witness) }
             followerReads.answered = []
         }
@@ -365,9 +343,7 @@ extension RaftEngine {
     /// most one.
     mutating func receive(_ question: ReadIndex, from sender: Member) {
         guard isMember(sender) else { return }
-        var asked = question.asked
-        if breaks(.ageFromLeader) { asked = now }
-        let asker = ReadQuestion(member: sender, start: question.start, number: question.number, asked: asked)
+        let asker = ReadQuestion(member: sender, start: question.start, number: question.number, asked: question.asked)
         guard role == .leader, question.term == term else {
             answer(asker, nil)
             return
@@ -377,11 +353,7 @@ extension RaftEngine {
         }
         leadership.reads.held.removeAll { isSuperseded($0.asker) }
         leadership.reads.unconfirmed.removeAll { isSuperseded($0.asker) }
-        if breaks(.answerUnconfirmed) {
-            answer(asker, commitIndex)
-        } else {
-            serve(.peer(asker), .follower)
-        }
+        serve(.peer(asker), .follower)
     }
 
     mutating func answer(_ question: ReadQuestion, _ index: LogIndex?) {

@@ -27,9 +27,6 @@ extension RaftEngine {
                 return
             }
             var index = min(hint.index, log.last.index)
-            if breaks(.hintMovesMatch) {
-                if index > peers[slot].matchIndex { acknowledge(slot, through: index) }
-            }
             if let own = log.terms.term(at: index), own > hint.term {
                 index = min(index, log.terms.lastIndex(withTermAtMost: hint.term))
             }
@@ -45,10 +42,8 @@ extension RaftEngine {
             return
         }
         noteAcknowledged(beat: reply.round, promise: reply.promise, by: slot)
-        var round = reply.round
-        if breaks(.lateRoundConfirms) { round = readRound }
-        if round > peers[slot].confirmedRound, round <= readRound {
-            peers[slot].confirmedRound = round
+        if reply.round > peers[slot].confirmedRound, reply.round <= readRound {
+            peers[slot].confirmedRound = reply.round
             confirmReads()
             if peers[slot].departure != nil {
                 endDepartures()
@@ -85,7 +80,6 @@ extension RaftEngine {
         // A peer counts as silent only after the shortest back-off, so this costs at most two probes in that time (rule
         // P5).
         peers[slot].times.hear(at: now, afterSilence: options.electionTimeout.lowerBound)
-        if breaks(.acceptEarlierStream) { return slot }
         return stream == peers[slot].stream ? slot : nil
     }
 
@@ -98,7 +92,7 @@ extension RaftEngine {
         if index > peers[slot].matchIndex {
             peers[slot].times.lossTimeout = options.electionTimeout.lowerBound
             peers[slot].acknowledge(through: index)
-            if !breaks(.leakInflight) { peers[slot].inflight.acknowledge(through: index) }
+            peers[slot].inflight.acknowledge(through: index)
             if peers[slot].mode != .snapshot, !leadership.transfers.isEmpty {
                 // The peer has the entries of the snapshot already, so the snapshot is not needed any more.
                 leadership.transfers.removeAll { $0.member == peer && $0.snapshot.last.index <= index }
@@ -142,7 +136,6 @@ extension RaftEngine {
     private mutating func suspect(_ slot: Int) {
         effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
         peers[slot].isSuspect = true
-        if breaks(.keepSuspectInQuorum) { peers[slot].isSuspect = false }
         peers[slot].inflight.removeAll()
     }
 
@@ -185,10 +178,7 @@ extension RaftEngine {
     mutating func advanceCommit() {
         guard role == .leader else { return }
         let reached = indexOnQuorum
-        guard reached > commitIndex else { return }
-        if !breaks(.commitEarlierTerm) {
-            guard log.terms.term(at: reached) == term else { return }
-        }
+        guard reached > commitIndex, log.terms.term(at: reached) == term else { return }
         let wasServing = commitIndex >= termStart
         let before = committed.id
         commit(upTo: reached)
@@ -201,8 +191,7 @@ extension RaftEngine {
 
     /// The highest index that is durable on a quorum.
     private var indexOnQuorum: LogIndex {
-        var written = log.flushed
-        if breaks(.leaderCountsItselfEarly) { written = log.last.index }
+        let written = log.flushed
         // Copied once, because the search reads each peer several times.
         let (peers, own) = (progress, ownSlot)
         return quorum.greatestReached(lowest: LogIndex.zero) { slot in
@@ -228,8 +217,7 @@ extension RaftEngine {
 
     /// Orders the state machine to apply committed entries that are durable on this node (rule C6).
     mutating func orderApply() {
-        var target = min(commitIndex, log.flushed)
-        if breaks(.applyBeforeDurable) { target = commitIndex }
+        let target = min(commitIndex, log.flushed)
         guard target > applySubmitted, snapshots.allowsApplying else { return }
         if let due = snapshotDue(through: target) {
             applySubmitted = due

@@ -21,7 +21,6 @@ extension RaftEngine {
         guard matches(request.previous) else {
             let hint = conflictHint(for: request.previous)
             effects.append(.trace(.conflict(sender.id, request.previous.index)))
-            if breaks(.commitBeforeCheck) { commit(upTo: min(request.leaderCommit, log.last.index)) }
             // A conflict acknowledges nothing, so the reply need not wait for the disk.
             reply(to: sender, stream: request.stream, sequence: request.sequence, .conflict(hint: hint))
             return
@@ -30,9 +29,7 @@ extension RaftEngine {
         guard take(entries) else { return }
         let proven = max(request.previous.index, entries.isEmpty ? .zero : entries.lastIndex)
         verified = max(verified, proven)
-        var bound = proven
-        if breaks(.commitUnverified) { bound = log.last.index }
-        commit(upTo: min(request.leaderCommit, bound))
+        commit(upTo: min(request.leaderCommit, proven))
         owedAppendReply = OwedReply(stream: request.stream, number: request.sequence)
         // Entries that are already on disk are acknowledged at once, the others when they are written (rule L10).
         if matchedIndex == verified || isStuck { sendOwedReplies() }
@@ -61,7 +58,6 @@ extension RaftEngine {
             verified = max(verified, heartbeat.previous.index)
             commit(upTo: min(heartbeat.leaderCommit, heartbeat.previous.index))
         }
-        if breaks(.trustHeartbeatCommit) { commit(upTo: min(heartbeat.leaderCommit, log.last.index)) }
         owedHeartbeatReply = OwedReply(stream: heartbeat.stream, number: heartbeat.round, hasMatch: hasMatch)
         // The reply waits until a new term is durable, but never for entries (rule L10).
         if !log.isHardStatePending { sendOwedHeartbeatReply() }
@@ -102,7 +98,6 @@ extension RaftEngine {
     /// Returns the last entry of this log that may match the leader's log. It is always below `previous` (rule L6), and
     /// never below the commit index, because every leader has the committed entries.
     private func conflictHint(for previous: LogID) -> LogID {
-        if breaks(.conflictHintStays) { return previous }
         var index = min(log.last.index, previous.index.previous)
         if index > log.base.index { index = min(index, log.terms.lastIndex(withTermAtMost: previous.term)) }
         index = max(index, min(commitIndex, previous.index.previous))
@@ -119,14 +114,7 @@ extension RaftEngine {
             guard index <= log.last.index, log.terms.term(at: index) == entries.term(at: position) else { break }
             position += 1
         }
-        guard position < entries.count else {
-            if breaks(.truncateWithoutConflict) {
-                guard (commitIndex..<log.last.index).contains(entries.lastIndex) else { return true }
-                truncate(after: entries.lastIndex)
-                persist(truncateAfter: entries.lastIndex)
-            }
-            return true
-        }
+        guard position < entries.count else { return true }
         let fresh = entries.slice(from: entries.firstIndex + position)
         guard fresh.term(at: fresh.count - 1) <= term else {
             // Ignoring the entry is safe, so the node reports it and continues.
@@ -170,7 +158,6 @@ extension RaftEngine {
         verified = min(verified, index)
         effects.append(.abandon(after: index))
         // A configuration ends when its entry is removed (rule M2).
-        if breaks(.keepTruncatedConfiguration) { return }
         if effective.id.index > index {
             let lowest = max(index, committed.id.index)
             configurations.removeAll { $0.id.index > lowest }
@@ -184,13 +171,11 @@ extension RaftEngine {
         if batch.isPlain { return true }
         for position in 0..<batch.count {
             let kind = batch.kind(at: position)
-            if !breaks(.skipUnknownKind) {
-                guard kind.isKnown else {
-                    reject(
-                        "entry \(batch.id(at: position)) is of kind \(kind.rawValue), which only a newer release "
-                            + "knows; upgrade this node")
-                    return false
-                }
+            guard kind.isKnown else {
+                reject(
+                    "entry \(batch.id(at: position)) is of kind \(kind.rawValue), which only a newer release "
+                        + "knows; upgrade this node")
+                return false
             }
             do {
                 try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
@@ -214,16 +199,10 @@ extension RaftEngine {
     // MARK: Replies
 
     /// Whether answers must wait until the current term is on disk (rules L10, V14).
-    var isTermPending: Bool {
-        if breaks(.acknowledgeBeforeDurable) { return false }
-        return log.isHardStatePending
-    }
+    var isTermPending: Bool { log.isHardStatePending }
 
     /// The last index up to which the log matches the leader's and is durable on this node (rule L10).
-    private var matchedIndex: LogIndex {
-        if breaks(.acknowledgeBeforeDurable) { return verified }
-        return min(verified, log.flushed)
-    }
+    private var matchedIndex: LogIndex { min(verified, log.flushed) }
 
     /// Sends the replies that waited for the disk.
     mutating func sendOwedReplies() {
@@ -283,10 +262,8 @@ extension RaftEngine {
     /// false if the entries were rejected.
     mutating func repair(with fresh: EntryBatch) -> Bool {
         guard let tail = damage else { return false }
-        var conflict = tail.conflict(with: fresh)
-        if breaks(.repairByTruncation) {
-            conflict = fresh.lastIndex.next
-        } else if let conflict, conflict <= hard.commitHint {
+        let conflict = tail.conflict(with: fresh)
+        if let conflict, conflict <= hard.commitHint {
             reject("the leader of term \(term) would overwrite committed entry \(conflict)")
             return false
         }
@@ -328,8 +305,7 @@ extension RaftEngine {
         tail.removeFirst(through: last.index)
         guard !tail.isEmpty else { return endDamage() }
         damage = tail
-        var isInDoubt = !followedIt && tail.isInDoubt(behind: last)
-        if breaks(.joinHistories) { isInDoubt = false }
+        let isInDoubt = !followedIt && tail.isInDoubt(behind: last)
         if hard.provenThrough > .zero || isInDoubt {
             hard.provenThrough = last.index
         }
@@ -373,10 +349,6 @@ extension RaftEngine {
     mutating func admits(_ batch: EntryBatch) -> Bool {
         // The usual case.
         if batch.isPlain, copy == .whole { return true }
-        if breaks(.mixCopies) {
-            if !batch.isPlain { copy = copy ?? batch.copy }
-            return true
-        }
         guard let theirs = batch.copy else { return true }
         let own = copy ?? theirs
         if let other = batch.firstEntry(notOf: own) {
@@ -392,7 +364,6 @@ extension RaftEngine {
     /// Returns whether a snapshot may replace the log. Both must have bodies, or neither (rule X2). If not, the node
     /// stops.
     mutating func admits(_ snapshot: Snapshot) -> Bool {
-        if breaks(.mixCopies) { return true }
         guard let copy, copy != snapshot.copy else { return true }
         fence(
             "snapshot \(snapshot.last) comes \(copy == .whole ? "without its body" : "with its body"), and "
@@ -403,7 +374,6 @@ extension RaftEngine {
     /// Stops the node if the configuration has it as a witness but its data are a full member's, or the reverse (rule
     /// X2).
     mutating func checkOwnCopy() {
-        if breaks(.mixCopies) { return }
         guard let copy, let slot = ownSlot, membership.members[slot].isWitness != (copy == .positions) else { return }
         fence(
             "the configuration has this node as a \(copy == .whole ? "witness" : "full member"), and "

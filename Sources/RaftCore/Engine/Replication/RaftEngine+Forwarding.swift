@@ -35,8 +35,7 @@ extension RaftEngine {
 
     /// Whether this node will soon apply the commands that it forwards (rule W9).
     package var appliesSoon: Bool {
-        if breaks(.forwardFromAnywhere) { return true }
-        return ownSlot != nil && !isWithoutState && canServe && expectsLeader
+        ownSlot != nil && !isWitness && canServe && expectsLeader
             && max(commitIndex, times.leaderCommit) - appliedIndex < options.windowEntries
     }
 

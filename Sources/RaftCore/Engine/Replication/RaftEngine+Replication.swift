@@ -9,9 +9,6 @@ extension RaftEngine {
     mutating func lead() {
         leadership = Leadership(termStart: log.last.index.next)
         alignProgress()
-        if breaks(.assumeMatch) {
-            for slot in progress.indices { peers[slot].matchIndex = log.last.index }
-        }
         appendNoOp()
         startReadRound()
     }
@@ -43,7 +40,6 @@ extension RaftEngine {
         // of any size is accepted (rule P8).
         var room = options.maximumUncommittedBytes - uncommitted.bytes
         if uncommitted.count == 0, let first = commands.first { room = max(room, first.entrySize) }
-        if breaks(.ignoreUncommittedCap) { room = .max }
         var bytes = 0
         var count = 0
         for command in commands {
@@ -130,7 +126,6 @@ extension RaftEngine {
     /// Returns the last entry that a peer may receive. A witness gets only entries that are on the disk of a node that
     /// can lead. If a crash left an entry only on a witness, no node could be elected (rule X4).
     private func lastToSend(_ slot: Int) -> LogIndex {
-        if breaks(.sendEarlyToWitness) { return log.last.index }
         guard peers[slot].isWitness else { return log.last.index }
         return min(log.last.index, isVoter ? log.flushed : lastAtFullVoters)
     }
@@ -155,10 +150,7 @@ extension RaftEngine {
     }
 
     /// Returns whether the peer stores the bodies of commands and snapshots. Witnesses do not (rule X2).
-    func getsBodies(_ slot: Int) -> Bool {
-        if breaks(.sendBodiesToWitness) { return true }
-        return !peers[slot].isWitness
-    }
+    func getsBodies(_ slot: Int) -> Bool { !peers[slot].isWitness }
 
     mutating func sendRequest(_ entries: EntryBatch, to slot: Int) {
         let batch = getsBodies(slot) ? entries : entries.withoutBodies()
@@ -182,7 +174,6 @@ extension RaftEngine {
             peers[slot].matchIndex > .zero && peers[slot].nextIndex.previous == peers[slot].matchIndex
         let backoff = max(peers[slot].times.probeBackoff, options.electionTimeout.lowerBound)
         peers[slot].times.probeAgain = now + backoff + roundTrip(to: slot)
-        if breaks(.probeWithoutBackoff) { peers[slot].times.probeAgain = now }
         peers[slot].times.probeBackoff = min(2 * backoff, 8 * options.electionTimeout.upperBound)
         // The peer may not know yet that it belongs to the cluster (rule M9).
         if peers[slot].matchIndex == .zero, let cluster = hard.cluster {
@@ -273,11 +264,9 @@ extension RaftEngine {
             }
             waitForDisk()
         }
-        if !breaks(.leadWithoutQuorum) {
-            guard hasLiveQuorum(within: options.electionTimeout.upperBound) else {
-                stepDownWithoutQuorum()
-                return
-            }
+        guard hasLiveQuorum(within: options.electionTimeout.upperBound) else {
+            stepDownWithoutQuorum()
+            return
         }
         // The start is random and the interval is fixed, so heartbeats do not drift (rule K2). Heartbeats missed during
         // a pause are skipped.
@@ -313,8 +302,7 @@ extension RaftEngine {
         // conflict (rule L3).
         let match = peers[slot].matchIndex
         let previous = log.terms.term(at: match).map { LogID(term: $0, index: match) } ?? .zero
-        var commit = min(commitIndex, previous.index)
-        if breaks(.trustHeartbeatCommit) { commit = commitIndex }
+        let commit = min(commitIndex, previous.index)
         peers[slot].toldCommit = max(peers[slot].toldCommit, commit)
         noteDeparture(slot, told: commit)
         peers[slot].times.beat.send(readRound, at: now)
@@ -331,9 +319,7 @@ extension RaftEngine {
     mutating func noteCommit(for slot: Int) {
         guard peers[slot].lacks(commit: commitIndex) else { return }
         // The callers of forwarded commands wait on that peer (rule W10).
-        var isAwaited = peers[slot].toldCommit < peers[slot].forwarded.index
-        if breaks(.tellForwarderLater) { isAwaited = false }
-        if isAwaited { return sendHeartbeat(to: slot) }
+        if peers[slot].toldCommit < peers[slot].forwarded.index { return sendHeartbeat(to: slot) }
         guard times.commitNotice == .distantFuture else { return }
         times.commitNotice = now + options.heartbeatInterval / 16
         times.noticedCommit = commitIndex

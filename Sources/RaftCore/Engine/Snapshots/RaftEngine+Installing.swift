@@ -45,10 +45,7 @@ extension RaftEngine {
     /// Returns whether this node already has everything that the snapshot contains. Commits the entries that the
     /// snapshot covers if they match.
     private mutating func isCovered(_ snapshot: Snapshot) -> Bool {
-        if snapshot.last.index <= commitIndex {
-            if breaks(.installOldSnapshot) { return false }
-            return true
-        }
+        if snapshot.last.index <= commitIndex { return true }
         guard log.terms.term(at: snapshot.last.index) == snapshot.last.term else { return false }
         // A snapshot contains only committed entries, and equal positions mean equal logs (§5.3).
         verified = max(verified, snapshot.last.index)
@@ -145,11 +142,6 @@ extension RaftEngine {
         snapshots.installing = SnapshotState.Installing(snapshot: snapshot, write: write)
         snapshots.naming = write
         effects.append(.trace(.snapshotInstalling(snapshot.id)))
-        if breaks(.restoreBeforeDurable) { installationBecameDurable(write) }
-        if breaks(.acknowledgeUninstalled) {
-            guard let leader else { return }
-            answer(leader, stream: snapshots.stream, snapshot: snapshot.id, .installed(snapshot.last.index))
-        }
     }
 
     /// Restores the state machine, now that the transaction is durable.

@@ -27,10 +27,7 @@ extension RaftEngine {
 
     /// Whether this node knows if it is a witness. Before its first command, and before a configuration names it, it
     /// does not, and a snapshot would decide it permanently (rule X2).
-    private var knowsOwnCopy: Bool {
-        if breaks(.mixCopies) { return true }
-        return copy != nil || ownSlot != nil
-    }
+    private var knowsOwnCopy: Bool { copy != nil || ownSlot != nil }
 
     /// The last index that the newest snapshot covers.
     var newestSnapshot: LogIndex { snapshots.newest?.last.index ?? .zero }
@@ -196,15 +193,13 @@ extension RaftEngine {
     ) -> LogID? {
         let end = snapshot.last.index
         var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(tail, most))))
-        if !breaks(.purgeUnderPeers) {
-            for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
-                guard let heard = peers[slot].times.lastHeard,
-                    now - heard <= options.electionTimeout.upperBound
-                else { continue }
-                let sent = transfers.first { $0.member == peers[slot].member }?.snapshot.last.index
-                let needed = max(sent ?? .zero, peers[slot].matchIndex)
-                if end - needed <= min(options.snapshotPinned, most) { index = min(index, needed) }
-            }
+        for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
+            guard let heard = peers[slot].times.lastHeard,
+                now - heard <= options.electionTimeout.upperBound
+            else { continue }
+            let sent = transfers.first { $0.member == peers[slot].member }?.snapshot.last.index
+            let needed = max(sent ?? .zero, peers[slot].matchIndex)
+            if end - needed <= min(options.snapshotPinned, most) { index = min(index, needed) }
         }
         guard index > log.base.index, let term = log.terms.term(at: index) else { return nil }
         return LogID(term: term, index: index)

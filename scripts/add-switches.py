@@ -1,0 +1,135 @@
+#!/usr/bin/env python3
+"""Copies the package, and adds to the copy the switches that break one rule each. `make prove` builds that copy.
+
+usage: scripts/add-switches.py FOLDER     makes the copy, or brings it up to date
+       scripts/add-switches.py --check    only checks that the table fits the sources
+
+The table is in Tools/RaftProof/Switches; the README there explains its format. Files that did not change keep their
+time in the copy, so that they are not built again.
+"""
+import os
+import re
+import shutil
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+
+TABLE = Path("Tools/RaftProof/Switches")
+MUTATIONS = Path("Sources/RaftCore/TestSupport/Mutation.swift")
+failures = []
+
+
+@dataclass
+class Replacement:
+    place: str  # Its file and line in the table.
+    mutations: list
+    file: str
+    old: list = field(default_factory=list)
+    new: list = field(default_factory=list)
+
+    def fail(self, why):
+        failures.append(f"{self.place}: {', '.join(self.mutations)}: {why}")
+
+
+def read_table():
+    replacements = []
+    for path in sorted(TABLE.glob("*.txt")):
+        mutations, current = [], None
+        for number, line in enumerate(path.read_text().splitlines(), 1):
+            if not line or line[0] == "#":
+                continue
+            if line[0] == "[":
+                mutations, current = re.findall(r"\w+", line), None
+            elif line[0] == "@" and mutations:
+                current = Replacement(f"{path}:{number}", mutations, line[1:].strip())
+                replacements.append(current)
+            elif line[0] in " -+" and current:
+                if line[0] != "+":
+                    current.old.append(line[2:])
+                if line[0] != "-":
+                    current.new.append(line[2:])
+            else:
+                failures.append(f"{path}:{number}: this line is not valid here; see {TABLE}/README.md")
+    return replacements
+
+
+def check_mutations(replacements):
+    """Checks that the table has a switch for each case of `Mutation`, and names no other mutation."""
+    cases = re.findall(r"\w+", " ".join(re.findall(r"^ +case (.*)", MUTATIONS.read_text(), re.M)))
+    # These switches have not moved to the table yet.
+    switched = {name for path in Path("Sources").rglob("*.swift")
+                for name in re.findall(r"(?:breaks\(|mutation == )\.(\w+)", path.read_text())}
+    for replacement in replacements:
+        switched |= set(replacement.mutations) & set(re.findall(r"\.(\w+)", "\n".join(replacement.new)))
+        for name in replacement.mutations:
+            if name not in cases + ["all"]:
+                replacement.fail(f"{name} is not a case of Mutation")
+    failures.extend(f"{MUTATIONS}: {name} has no switch; add one in {TABLE}" for name in cases if name not in switched)
+
+
+def files(root):
+    """Returns the files below `root`, without hidden ones such as the folders of builds."""
+    found = []
+    for folder, folders, names in os.walk(root):
+        folders[:] = [name for name in folders if name[0] != "." and name != "docs-archive"]
+        found += [Path(folder, name).relative_to(root) for name in names if name[0] != "."]
+    return found
+
+
+def switched_texts(replacements, paths):
+    """Returns the new text of each file that the table changes."""
+    edits = {}
+    for replacement in replacements:
+        named = [path for path in paths if f"/{path}".endswith(f"/{replacement.file}")]
+        if len(named) != 1:
+            replacement.fail(f"{len(named)} files are named {replacement.file}; there must be one")
+            continue
+        words = " ".join(replacement.old).split()
+        matches = list(re.finditer(r"\s*".join(map(re.escape, words)), named[0].read_text()))
+        if len(matches) != 1:
+            replacement.fail(f"{named[0]} has this text {len(matches)} times, not once: {' '.join(words)}")
+            continue
+        edits.setdefault(named[0], []).append((matches[0].span(), replacement))
+    texts = {}
+    for path, found in edits.items():
+        text = path.read_text()
+        limit = len(text)
+        for (start, end), replacement in sorted(found, key=lambda edit: edit[0], reverse=True):
+            if end > limit:
+                replacement.fail(f"its text in {path} overlaps that of another replacement")
+            indentation = re.match(" *", text[text.rfind("\n", 0, start) + 1:])[0]
+            text = text[:start] + f"\n{indentation}".join(replacement.new) + text[end:]
+            limit = start
+        texts[path] = text.encode()
+    return texts
+
+
+def update(copy, paths, texts):
+    # The mark keeps this script from deleting files in a folder that it did not make.
+    mark = copy / ".has-switches"
+    if files(copy) and not mark.exists():
+        sys.exit(f"{copy} is not empty, and is not a copy that this script made; name another folder")
+    copy.mkdir(parents=True, exist_ok=True)
+    mark.touch()
+    for path in set(files(copy)) - set(paths) - {Path("Package.resolved")}:
+        (copy / path).unlink()
+    for path in paths:
+        content, target = texts.get(path) or path.read_bytes(), copy / path
+        if not target.exists() or target.read_bytes() != content:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(content)
+        shutil.copymode(path, target)
+
+
+if len(sys.argv) != 2 or sys.argv[1].startswith("-") and sys.argv[1] != "--check":
+    sys.exit(__doc__)
+copy = None if sys.argv[1] == "--check" else Path(sys.argv[1]).resolve()
+os.chdir(Path(__file__).resolve().parent.parent)
+paths = [path for path in files(".") if not copy or copy not in path.resolve().parents]
+replacements = read_table()
+check_mutations(replacements)
+texts = switched_texts(replacements, paths)
+if failures:
+    sys.exit("\n".join(failures))
+if copy:
+    update(copy, paths, texts)
