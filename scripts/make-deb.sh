@@ -76,12 +76,12 @@ Provides: raftctl
 Conflicts: raftctl
 Installed-Size: $(du -sk --exclude DEBIAN "$root" | cut -f 1)
 Description: replicated state machine by the Raft consensus algorithm
- $daemon is a node of a cluster that keeps its state on several machines
+ $daemon is a node of a cluster that keeps its state on several hosts
  or disks. The state survives the loss of a minority of them. raftctl is the
  command line client and administers a cluster.
  .
  The files in /etc/$daemon are the settings of a cluster of three nodes on this
- machine. To start it:
+ host. To start it:
  systemctl start $daemon.target
 CONTROL
 (cd "$root" && find etc -type f | LC_ALL=C sort | sed 's|^|/|') >"$root/DEBIAN/conffiles"
