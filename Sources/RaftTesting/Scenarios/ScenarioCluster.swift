@@ -1,8 +1,8 @@
 import RaftCore
 public import RaftMembership
 
-/// A cluster on which scenarios run: simulated, in one process with real modules, or with real processes. Its machine
-/// is a key-value map of strings.
+/// A cluster on which scenarios run: simulated, or with real processes. Its state machine is a key-value map of
+/// strings.
 ///
 /// The protocol allows simulated time: a scenario makes one call after the other, and time passes only within these
 /// calls. A simulated cluster runs its events inside `advance`, `perform`, `contents`, `stopLoad` and the

@@ -64,6 +64,44 @@ struct SimulatedScenarioTests {
         #expect(failure?.kind == .needlessElection, "\(String(describing: failure))")
     }
 
+    @Test("A scenario detects an acknowledged write that is missing, and a rejected one that is there (W1)")
+    func ledger() async throws {
+        let missing = try await failure(of: .loseTheLeader) { cluster in
+            cluster.addRecord = { written in
+                var record = written
+                record.operation = .put("\(ScenarioLoad.ledgerPrefix)lost", "value")
+                return record
+            }
+        }
+        #expect(missing?.kind == .lostWrite && missing?.message.contains("was acknowledged") == true)
+        let present = try await failure(of: .loseTheLeader) { cluster in
+            cluster.addRecord = { written in
+                var record = written
+                record.outcome = .rejected("not true")
+                return record
+            }
+        }
+        #expect(present?.kind == .lostWrite && present?.message.contains("was rejected") == true)
+    }
+
+    @Test("A scenario detects a stale read")
+    func staleRead() async throws {
+        let failure = try await failure(of: .loseTheLeader) { cluster in
+            cluster.addRecord = { written in
+                ScenarioRecord(
+                    process: 99, operation: .get(written.operation.key), outcome: .value(nil),
+                    invoked: written.returned + 1, returned: written.returned + 2)
+            }
+        }
+        #expect(failure?.kind == .notLinearizable, "\(String(describing: failure))")
+    }
+
+    @Test("A scenario detects two leaders of one term (§5.2)")
+    func twoLeaders() async throws {
+        let failure = try await failure(of: .loseTheLeader) { $0.tamperLeaders = { $0.mapValues { _ in [1, 2] } } }
+        #expect(failure?.kind == .twoLeaders, "\(String(describing: failure))")
+    }
+
     @Test("A member that replaced another one is audited like every member (§5.4.3)")
     func newcomerDiverges() async throws {
         let failure = try await failure(of: .replaceEveryMember) { cluster in

@@ -4,7 +4,8 @@ import RaftTesting
 /// A cluster that reports one wrong fact, to test that the audit notices it.
 final class TamperedCluster: ScenarioCluster {
     private let inner: any ScenarioCluster
-    var afterStopLoad: (ScenarioHistory) -> Void = { _ in }
+    /// Returns a record to add to the history, given the last acknowledged write to the ledger.
+    var addRecord: ((ScenarioRecord) -> ScenarioRecord)?
     var tamperLeaders: ([Term: Set<NodeID>]) -> [Term: Set<NodeID>] = { $0 }
     var tamperContents: (NodeID?, inout [String: String]) -> Void = { _, _ in }
 
@@ -47,7 +48,10 @@ final class TamperedCluster: ScenarioCluster {
 
     func stopLoad() async throws {
         try await inner.stopLoad()
-        afterStopLoad(inner.history)
+        let written = history.records.last {
+            $0.operation.key.hasPrefix(ScenarioLoad.ledgerPrefix) && $0.outcome == .done
+        }
+        if let written, let addRecord { history.record(addRecord(written)) }
     }
 
     func advance(_ what: String, until condition: () async throws -> Bool) async throws {

@@ -119,8 +119,9 @@ final class SimulatedScenarioClients: @unchecked Sendable {
     }
 
     private func answered(_ number: Int, attempt: Int, _ result: Result<ScenarioOutcome, RaftError>) {
-        let answer = InProcessAnswer(result)
-        answered(number, attempt: attempt, answer.outcome, leader: answer.leader?.id)
+        var leader: NodeID?
+        if case .failure(let error) = result { leader = error.leader?.id }
+        answered(number, attempt: attempt, ScenarioOutcome(result), leader: leader)
     }
 
     private func answered(_ number: Int, attempt: Int, _ outcome: ScenarioOutcome, leader: NodeID?) {
@@ -155,5 +156,19 @@ final class SimulatedScenarioClients: @unchecked Sendable {
                 process: call.process, operation: call.operation, outcome: outcome, invoked: call.invoked,
                 returned: cluster.now))
         call.ended(outcome)
+    }
+}
+
+extension ScenarioOutcome {
+    init(_ result: Result<ScenarioOutcome, RaftError>) {
+        switch result {
+        case .success(let outcome): self = outcome
+        case .failure(let error):
+            switch error.outcome {
+            case .rejected: self = .rejected(error.message)
+            case .unknown: self = .unknown(error.message)
+            case .committed: self = .refused
+            }
+        }
     }
 }

@@ -32,7 +32,7 @@ extension SimulatedScenarioCluster {
             return .rejected("no node can take the request")
         }
         let outcome = Answer<ScenarioOutcome>()
-        call(process, driver) { outcome.value = InProcessAnswer($0).outcome }
+        call(process, driver) { outcome.value = ScenarioOutcome($0) }
         try run(for: timeout) { outcome.value != nil || process.isDead }
         return outcome.value ?? .unknown("no answer")
     }
