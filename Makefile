@@ -10,7 +10,7 @@ TEST := --traits default,TestBuild --scratch-path .build-test -Xswiftc -index-ig
 PROVE := -c release --traits default,TestBuild,TLS --scratch-path .build-prove
 CHECK := .build-prove/release/raft-check
 # What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side.
-TESTS ?= IntegrationTests RaftTestingTests \
+TESTS ?= IntegrationTests RaftTestingTests RaftSimulationTests \
 	'Raft(Bench|Core|Client|Daemon|Files|KeyValue|Membership|Memory|StorageLMDB|Platform|TLS|Tracing|TransportUnix)Tests' \
 	'(Examples|FileStorage)Tests'
 SEEDS ?= 1000
@@ -52,10 +52,10 @@ test: deps
 # packages that `raftd new` writes. What takes one core goes side by side with what is built.
 prove: deps
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@SWIFT_RAFT_ONLY="ProofTests IntegrationTests RaftTLSTests raft-check raft-bench CounterDaemon FragileDaemon StockDaemon" \
+	@SWIFT_RAFT_ONLY="ProofTests RaftSimulationTests IntegrationTests RaftTLSTests raft-check raft-bench CounterDaemon FragileDaemon StockDaemon" \
 		$(SWIFT) build --build-tests $(PROVE) -Xswiftc -enable-testing
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations sanitize
-	@RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 scripts/run-tests.sh .build-prove/release ProofTests RaftTLSTests \
+	@RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 scripts/run-tests.sh .build-prove/release ProofTests RaftSimulationTests RaftTLSTests \
 		'RealProcesses/(Scenario|TLS)Tests'
 	@$(CHECK) fuzz --seconds 60
 	@scripts/check-templates.sh .build-prove/release/raftd

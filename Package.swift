@@ -75,7 +75,8 @@ let sources: [Target] = [
     module("RaftPlatform"),
 
     // For tests, ours and those of users.
-    module("RaftTesting", core + ["RaftMemory", "CRaftChecksum", lifecycle, logging]),
+    module("RaftTesting", core + ["CRaftChecksum", lifecycle, logging]),
+    module("RaftSimulation", core + ["RaftTesting", "RaftMemory"]),
     module("RaftCrashRecorder", ["RaftTesting"], c: "CRaftCrashRecorder"),
     .target(name: "CRaftCrashRecorder", path: "Sources/RaftCrashRecorder/CRaftCrashRecorder"),
 
@@ -90,12 +91,14 @@ let hidden = ["RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum", "CRaftC
 
 let development: [Target] = [
     // Tools.
-    module("RaftProof", ["RaftTesting", "RaftCore", "RaftMembership"], in: "Tools/RaftProof", exclude: ["Switches"]),
+    module(
+        "RaftProof", ["RaftSimulation", "RaftTesting", "RaftCore", "RaftMembership"], in: "Tools/RaftProof",
+        exclude: ["Switches"]),
     program(
         "raft-check",
         core + [
-            "RaftProof", "RaftTesting", "RaftClient", "RaftKeyValue", "RaftTransportUnix", "RaftSockets",
-            "CRaftChecksum", arguments, nioCore,
+            "RaftProof", "RaftSimulation", "RaftTesting", "RaftClient", "RaftKeyValue", "RaftTransportUnix",
+            "RaftSockets", "CRaftChecksum", arguments, nioCore,
         ], in: "Tools/raft-check"),
     program(
         "raft-bench",
@@ -136,14 +139,15 @@ let development: [Target] = [
     tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
     tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "TestHelpers", metricsTestKit]),
     tests("RaftPlatformTests", ["RaftPlatform"]),
-    tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"], exclude: ["Data"]),
+    tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
+    tests("RaftSimulationTests", ["RaftProof", "TestHelpers"], exclude: ["Data"]),
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder"], packageAccess: false),
-    tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftTesting", "TestHelpers"]),
+    tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
         "IntegrationTests",
-        ["RaftClient", "RaftKeyValue", "RaftTesting", "RaftStorageLMDB", "RaftTransportUnix", "TestHelpers"],
+        ["RaftClient", "RaftKeyValue", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix", "TestHelpers"],
         exclude: ["Faults"]),
     tests("ProofTests", ["RaftProof"]),
 ]

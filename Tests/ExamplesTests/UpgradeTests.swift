@@ -1,3 +1,4 @@
+@testable import RaftSimulation
 import RaftCore
 import Testing
 

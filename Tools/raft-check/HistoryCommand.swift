@@ -1,6 +1,7 @@
+import RaftProof
+import RaftSimulation
 import ArgumentParser
 import Foundation
-import RaftTesting
 
 /// The command `raft-check history`.
 struct HistoryCommand: ParsableCommand {

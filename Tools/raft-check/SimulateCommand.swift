@@ -1,7 +1,8 @@
+import RaftProof
+import RaftSimulation
 import ArgumentParser
 import Dispatch
 import RaftCore
-import RaftTesting
 import Synchronization
 
 /// The command `raft-check simulate`.

@@ -1,4 +1,4 @@
-import RaftTesting
+import RaftSimulation
 
 /// A simple checker that tries every order of a few operations, to verify the fast one.
 struct ExhaustiveChecker {

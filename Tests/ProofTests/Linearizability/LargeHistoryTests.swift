@@ -1,6 +1,6 @@
+import RaftProof
+@testable import RaftSimulation
 import Testing
-
-@testable import RaftTesting
 
 @Suite("The linearizability checker on 20,000 operations by 50 clients")
 struct LargeHistoryTests {

@@ -1,6 +1,8 @@
+import RaftProof
+@testable import RaftSimulation
 import Testing
 
-@testable import RaftTesting
+import RaftTesting
 
 @Suite("The linearizability checker")
 struct LinearizabilityCheckerTests {

@@ -1,3 +1,4 @@
+import RaftSimulation
 import RaftTesting
 
 /// Random short histories. About half of them are linearizable.

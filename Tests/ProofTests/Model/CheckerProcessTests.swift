@@ -1,6 +1,5 @@
 import Glibc
 import RaftProof
-import RaftTesting
 import Testing
 
 /// Tests `raft-check model` and `history`, with the release build in the variable `RAFT_CHECK`.

@@ -1,5 +1,6 @@
+import RaftProof
+import RaftSimulation
 import RaftCore
-import RaftTesting
 import Testing
 
 #if TestBuild

@@ -1,4 +1,5 @@
-import RaftTesting
+import RaftSimulation
+import RaftProof
 import Testing
 
 /// Tests `raft-check simulate` and `mutations`, with the release build in the variable `RAFT_CHECK`.

@@ -1,0 +1,270 @@
+import RaftTesting
+import RaftCore
+import RaftMembership
+
+/// The nodes, network and disks of a simulation, for any state machine.
+///
+/// Unchecked, because a simulation is confined to one thread.
+final class ClusterCore: @unchecked Sendable {
+    let options: ClusterOptions
+    let seed: UInt64
+    let mutation: Mutation?
+    let world: World
+    let network: SimulatedNetwork
+    /// The network conditions to restore when a fault ends.
+    var usualWeather: SimulatedNetwork.Weather
+    let nodes: [SimulatedNode]
+    let properties: SafetyProperties
+    var greetings: Greetings
+    /// Whether the user's storage holds the data. The disk images then only record what it should contain.
+    var hasOwnStorage = false
+    /// Whether the faults are over.
+    var isCalm = false
+    /// Whether more data may be lost than the cluster can tolerate.
+    var allowsAnyLoss = false
+    /// Whether to cut off the next leader before it has told any node that it leads.
+    var strandsNextLeader = false
+    /// The confused node; nil before its first visit.
+    var confusedNode: ConfusedNode?
+    /// Administrative calls, and whether they have ended.
+    var administration: [AdministrationCall] = []
+    /// Starts a process of the simulated machine. Throws the error with which a real process would end.
+    var launch: (SimulatedProcess) throws -> Void = { _ in }
+    /// Called for each process that has ended.
+    var ended: (SimulatedProcess) -> Void = { _ in }
+
+    init(_ options: ClusterOptions, seed: UInt64, mutation: Mutation?, trace: TraceRecorder) throws {
+        self.seed = seed
+        var random = SeededRandom(seed: seed, of: .cluster)
+        var options = options
+        #if TestBuild
+            options.raft.mutation = mutation
+        #endif
+        self.options = options
+        self.mutation = mutation
+        world = World(trace: trace)
+        usualWeather = options.weather
+        greetings = Greetings(nodes: options.servers)
+        network = SimulatedNetwork(nodes: options.servers, weather: options.weather, world: world, seed: seed)
+        let now = world.now
+        nodes = (0..<options.servers).map { index in
+            SimulatedNode(
+                index: index,
+                disk: SimulatedDisk(delay: options.diskDelay, random: SeededRandom(seed: seed, of: .disk, index)),
+                clock: SimulatedClock(now: now, offset: random.next(in: 0...1 << 40)),
+                random: SeededRandom(seed: seed, of: .server, index), nodes: options.servers)
+        }
+        for node in nodes where options.clockDrift > 0 {
+            var clocks = SeededRandom(seed: seed, of: .clocks, node.index + 1)
+            let drift = min(options.clockDrift, 100) * 1000
+            node.clock.run(at: clocks.next(in: 1_000_000 - drift...1_000_000 + drift), from: now)
+        }
+        properties = SafetyProperties(world: world, nodes: nodes, options: options)
+        world.deliver = { [unowned self] in deliver($0) }
+        if options.isFormed { try form(&random) }
+    }
+
+    /// Writes the result of a cluster formation to every disk.
+    private func form(_ random: inout SeededRandom) throws {
+        let cluster = ClusterID(high: 1, low: random.next())
+        let members = nodes.prefix(options.nodes).map {
+            Member(id: $0.id, incarnation: Incarnation.unknown.next(random: random.next()))
+        }
+        let voters = members.prefix(options.nodes - options.learners).map(\.id)
+        let membership = try Membership(
+            members: members.map {
+                Membership.Record(
+                    member: $0, addresses: ["memory:\($0.id)"],
+                    isWitness: voters.suffix(options.witnesses).contains($0.id)
+                )
+            }, voters: voters)
+        var builder = EntryBatchBuilder(firstIndex: 1)
+        builder.append(
+            .configuration, term: 1,
+            payload: MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership)))
+        let entry = builder.finish()
+        for (node, member) in zip(nodes, members) {
+            let hard = HardState(cluster: cluster, member: member, term: 1, commitHint: 1)
+            let batch = StorageBatch(group: .first, entries: entry, hardState: hard)
+            try node.disk.image.write(batch)
+            node.formation = batch
+        }
+        properties.assumeCommitted(entry)
+    }
+
+    // MARK: Processes
+
+    func start(_ node: SimulatedNode) {
+        guard node.process == nil else { return }
+        var witnesses: [SimulatedNode] = []
+        if node.damage == .rolledBackWithMark {
+            witnesses = nodes.filter { $0 !== node && remembers($0, node, beyond: node.disk.image) }
+            if witnesses.count < 2 {
+                // Its word could mislead others, because a single node is not believed (rules M10, N6).
+                if !isCalm { restart(node, after: 1_000_000_000) }
+                return
+            }
+        }
+        node.starts += 1
+        node.fate = .fine
+        node.seen = Observation()
+        node.applied = .zero
+        node.restored = .zero
+        node.submissions = []
+        node.campaigns = 0
+        // The start time is part of the seed. So a process that starts then gets the same random numbers, whatever
+        // happened to earlier ones.
+        func random(of owner: RandomOwner) -> SeededRandom {
+            SeededRandom(seed: seed, of: owner, node.index, world.now.rawValue)
+        }
+        node.disk.random = random(of: .disk)
+        let process = SimulatedProcess(
+            node: node, number: node.starts, cluster: self, random: random(of: .process),
+            machineRandom: random(of: .machine))
+        node.process = process
+        world.trace.record(world.now, .started(node.id, process: process.number))
+        do {
+            try launch(process)
+        } catch {
+            guard !process.isDead else { return }
+            stopped(node, "\(error)")
+            return
+        }
+        // These connections come first.
+        for witness in witnesses { greet(node, witness) }
+        connect(node)
+    }
+
+    /// Kills the process between two effects.
+    func crash(_ node: SimulatedNode) {
+        guard let process = node.process, !process.isDead else { return }
+        tearWrites(of: process)
+        end(process, "killed")
+    }
+
+    /// Handles a process that has stopped itself with a reason.
+    func stopped(_ node: SimulatedNode, _ reason: String) {
+        guard let process = node.process else { return }
+        node.fate = .stopped(reason)
+        properties.stopped(node, reason)
+        end(process, reason)
+        // A node with damaged entries is counted as damaged already.
+        if node.damage == nil || node.damage == .rot, properties.isOtherCopy(node, reason) {
+            node.disk.replace(with: DiskImage(), SimulatedFiles.State())
+            node.damage = .wiped
+        }
+        // Its supervisor restarts it.
+        restart(node, after: node.random.next(in: 0...2_000_000_000))
+    }
+
+    /// Handles a process that was shut down as requested.
+    func wasShutDown(_ node: SimulatedNode) {
+        if let process = node.process { end(process, "shut down") }
+    }
+
+    /// Releases processes and events, which retain one another.
+    func dismantle() {
+        for node in nodes {
+            node.process?.die()
+            node.process = nil
+        }
+        administration = []
+        world.end()
+    }
+
+    private func end(_ process: SimulatedProcess, _ why: String) {
+        world.trace.record(world.now, .ended(process.node.id, why))
+        process.die()
+        if hasOwnStorage { process.node.disk.files.end(using: &process.node.disk.random) }
+        process.node.process = nil
+        process.node.pausedUntil = nil
+        ended(process)
+    }
+
+    /// Decides whether the transaction in progress reached the disk: completely, not at all, or as a smaller one.
+    private func tearWrites(of process: SimulatedProcess) {
+        guard let serialQueue = process.storageQueue, let storage = process.storage, !serialQueue.waiting.isEmpty,
+            !serialQueue.isAtWork,
+            process.node.disk.random.chance(600)
+        else {
+            if process.storageQueue?.waiting.isEmpty == false { world.coverage.add(.crashLostWrite) }
+            return
+        }
+        let survivors = process.node.disk.random.chance(500) ? Int.max : process.node.disk.random.index(below: 4)
+        world.coverage.add(survivors == .max ? .crashKeptWrite : .crashTornGroup)
+        storage.survivors = survivors
+        process.boundariesLeft = nil
+        for job in serialQueue.waiting { job.run() }
+    }
+
+    // MARK: Network
+
+    /// Connects a node that has started or whose links have been restored.
+    func connect(_ node: SimulatedNode) {
+        for other in nodes where other.index != node.index { connect(node, other) }
+    }
+
+    private func connect(_ first: SimulatedNode, _ second: SimulatedNode) {
+        world.after(first.random.next(in: options.networkDelay)) { [unowned self] in greet(first, second) }
+    }
+
+    func reconnect() {
+        for first in nodes {
+            for second in nodes where first.index < second.index { connect(first, second) }
+        }
+    }
+
+    /// Delivers a message as a transport does: only to the exact member that it is for, and only formation messages
+    /// between nodes that do not share a cluster (rules N1, M9).
+    private func deliver(_ delivery: Delivery) {
+        let envelope = delivery.envelope
+        let node = nodes[delivery.to]
+        guard let process = node.process, let receiver = process.receiver, let own = process.identity else { return }
+        guard greetings.isConnected(node, process, to: delivery.from) else {
+            world.coverage.add(.messageLost)
+            return
+        }
+        if let until = node.pausedUntil, until > world.now {
+            world.insert(.delivery(delivery), at: until)
+            return
+        }
+        guard envelope.to.incarnation == .unknown || envelope.to == own.member else {
+            world.coverage.add(.messageLost)
+            return
+        }
+        let isShared = delivery.cluster != nil && delivery.cluster == own.cluster
+        let isForeign = delivery.cluster != nil && own.cluster != nil && !isShared
+        guard isShared || (envelope.isFormation && !isForeign) else { return }
+        node.heardFrom[delivery.from] = world.now
+        world.coverage.add(envelope.message.coveragePoint)
+        world.trace.record(world.now, .delivered(envelope))
+        properties.delivered(envelope)
+        if !process.hasBegun { world.coverage.add(.messageBeforeStart) }
+        receiver.received([envelope])
+    }
+}
+
+extension Message {
+    var coveragePoint: CoveragePoint {
+        switch self {
+        case .voteRequest(let request): request.isPreVote ? .preVoteRequest : .voteRequest
+        case .voteReply(let reply): reply.isPreVote ? .preVoteReply : .voteReply
+        case .appendEntries: .appendEntries
+        case .appendReply: .appendReply
+        case .heartbeat: .heartbeat
+        case .heartbeatReply: .heartbeatReply
+        case .installSnapshot: .installSnapshot
+        case .installSnapshotReply: .installSnapshotReply
+        case .timeoutNow: .timeoutNow
+        case .removed: .removed
+        case .readIndex: .readIndex
+        case .readIndexReply: .readIndexReply
+        case .logDamaged: .logDamaged
+        case .formationQuery: .formationQuery
+        case .formationAnswer: .formationAnswer
+        case .adopt: .adopt
+        case .outdatedIncarnation: .outdatedIncarnation
+        case .forwardedCommands: .forwardedCommands
+        }
+    }
+}

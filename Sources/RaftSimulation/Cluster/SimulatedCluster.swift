@@ -1,0 +1,98 @@
+import RaftTesting
+import RaftCore
+import RaftMembership
+import RaftTracing
+
+/// A cluster of production engines and drivers with simulated time, network, disks and processes. `Simulation` and
+/// the simulated scenarios use it.
+///
+/// The seed decides everything that is random. Properties of Raft and of this implementation are checked after each
+/// step, and the first violation ends the run with an error. Use it on one thread only.
+final class SimulatedCluster<Machine: StateMachine> {
+    typealias Node = Raft<WatchedMachine<Machine>>
+
+    let core: ClusterCore
+    private let makeMachine: () -> Machine
+    private let makeStorage: ((NodeID, SimulatedFiles) throws -> any LogStorage)?
+
+    init(
+        _ options: ClusterOptions, seed: UInt64, mutation: Mutation? = nil, trace: TraceRecorder = TraceRecorder(),
+        isStarted: Bool = true, makeStorage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil,
+        makeMachine: @escaping () -> Machine
+    ) throws {
+        core = try ClusterCore(options, seed: seed, mutation: mutation, trace: trace)
+        self.makeMachine = makeMachine
+        self.makeStorage = makeStorage
+        core.hasOwnStorage = makeStorage != nil
+        for node in core.nodes { node.usesImages = makeStorage == nil }
+        core.launch = { [unowned self] in try launch($0) }
+        if isStarted { for node in core.nodes { core.start(node) } }
+    }
+
+    deinit { core.dismantle() }
+
+    private func launch(_ process: SimulatedProcess) throws {
+        let node = process.node
+        var options = core.options
+        if node.index < options.priorities.count { options.raft.electionPriority = options.priorities[node.index] }
+        let environment = SimulatedEnvironment(process: process)
+        let storageQueue = environment.makeQueue(for: .storage)
+        let own = try makeStorage?(node.id, node.disk.files)
+        if let own, let formation = node.formation { try own.commit([formation]) }
+        node.formation = nil
+        let storage = SimulatedStorage(process: process, own: own)
+        process.storage = storage
+        // A start that draws an incarnation uses the same random numbers afterwards as one that does not.
+        let chances = process.random
+        var startup = NodeStartup(node: node.id, clusterName: "simulation", options: options.raft)
+        let opened = try startup.open(
+            StorageProvider(mark: SimulatedMark(process: process)) { _ in storage }, in: environment)
+        process.random = chances
+        if opened.recovered.terms.last.index > 1 { core.world.coverage.add(.recoveredEntries) }
+        let transport = SimulatedTransport(process: process)
+        startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, clock: { 0 })
+        let machine = WatchedMachine(
+            makeMachine(), watcher: NodeWatch.of(process), isInline: options.appliesInline,
+            release: options.upgrade?.release(at: now))
+        process.knownVersion = machine.release.version
+        let raft = Node(
+            machine, startup, opened: opened, transport: transport, environment: environment, storageQueue: storageQueue
+        )
+        process.raft = raft
+        process.driver = raft.driver
+        process.receiver = raft.driver
+        process.identity = raft.driver.identity
+        raft.driver.probe = NodeWatch.of(process)
+        // A transport delivers as soon as it listens. The node may begin later.
+        var random = SeededRandom(seed: core.seed, of: .start, node.index, core.world.now.rawValue)
+        guard random.chance(200) else { return begin(raft, process) }
+        core.world.after(random.next(in: 1...20) * 1_000_000) { [unowned self] in
+            if !process.isDead { begin(raft, process) }
+        }
+    }
+
+    private func begin(_ raft: Node, _ process: SimulatedProcess) {
+        process.hasBegun = true
+        raft.begin()
+    }
+
+    // MARK: By hand
+
+    /// The simulated time since the start, in nanoseconds.
+    var now: UInt64 { core.world.now.rawValue - 1_000_000_000 }
+
+    /// Runs events for `span` nanoseconds or until `isDone`. Returns whether it was done.
+    /// - Throws: an error if a property does not hold.
+    @discardableResult
+    func run(for span: UInt64, until isDone: () -> Bool = { false }) throws -> Bool {
+        try core.world.run(for: span, until: isDone)
+    }
+
+    /// Returns the running node. Use its callback methods only: a simulation cannot suspend.
+    func raft(_ node: SimulatedNode) -> Node? { node.process?.raft as? Node }
+
+    /// The working node that leads in the highest term.
+    var leader: SimulatedNode? {
+        core.nodes.filter(\.isLeader).max { $0.seen.term < $1.seen.term }
+    }
+}

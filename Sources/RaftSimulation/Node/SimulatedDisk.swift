@@ -1,0 +1,77 @@
+import RaftTesting
+import RaftCore
+import RaftMembership
+
+/// A disk with delays and faults. Its contents survive the processes that use it.
+final class SimulatedDisk {
+    var image = DiskImage()
+    /// The files of a user's own storage.
+    let files = SimulatedFiles()
+    /// The image with an interrupted write of a user's own storage. The write may or may not be on disk.
+    var isInDoubt: DiskImage?
+    /// The data of each member before it was lost. Other nodes do not know of the loss, so promises of that member
+    /// still count.
+    private var ghosts: [Member: DiskImage] = [:]
+    /// The time from the submission of a write until it is durable, in nanoseconds.
+    var delay: ClosedRange<UInt64>
+    var extraDelay: UInt64 = 0
+    /// The time until which no write completes.
+    var hangsUntil: Instant?
+    /// Whether the next sync fails. The data may or may not be written.
+    var failsNextSync = false
+    var isFull = false
+    /// Older images that an operator may restore by mistake.
+    private(set) var copies: [Copy] = []
+    var random: SeededRandom
+
+    init(delay: ClosedRange<UInt64>, random: SeededRandom) {
+        self.delay = delay
+        self.random = random
+    }
+
+    /// Returns whether the node was this member and lost that member's data.
+    func isFormer(_ member: Member?) -> Bool { member.map { ghosts[$0] != nil } ?? false }
+    var hasLostData: Bool { !ghosts.isEmpty }
+
+    /// Returns the term of the entry at `index` in the log of a member that this node is or was.
+    func term(at index: LogIndex, of member: Member) -> Term? {
+        if let ghost = ghosts[member] { return ghost.term(at: index) }
+        return image.hardState?.member == member ? image.term(at: index) : nil
+    }
+
+    /// Returns the entry with this index and term, if it is complete.
+    func entry(at index: LogIndex, _ term: Term) -> EntryBatch? {
+        if image.term(at: index) == term, !image.rotten.contains(index), let entry = image.entry(at: index) {
+            return entry
+        }
+        for ghost in ghosts.values where ghost.term(at: index) == term {
+            if let entry = ghost.entry(at: index), !ghost.rotten.contains(index) { return entry }
+        }
+        return nil
+    }
+
+    /// A copy of the data and the mark at the same moment.
+    struct Copy {
+        var image: DiskImage
+        var mark: [UInt8]?
+        var files: SimulatedFiles.State
+    }
+
+    /// Replaces the data on the disk.
+    func replace(with copy: DiskImage, _ files: SimulatedFiles.State) {
+        // After two losses, the first one took the data behind this member's promises.
+        if let member = image.hardState?.member, ghosts[member] == nil { ghosts[member] = image }
+        image = copy
+        isInDoubt = nil
+        self.files.state = files
+    }
+
+    func keepCopy(mark: [UInt8]?) {
+        copies.append(Copy(image: image, mark: mark, files: files.state))
+        if copies.count > 4 { copies.removeFirst() }
+    }
+
+    func forgetCopies() { copies = [] }
+
+    func nextDelay() -> UInt64 { random.next(in: delay) + extraDelay }
+}

@@ -1,0 +1,146 @@
+import RaftTesting
+import RaftCore
+import RaftMembership
+import RaftMemory
+
+/// A simulated node: its running process, and the state that survives restarts.
+///
+/// Unchecked, because a simulation is confined to one thread.
+final class SimulatedNode: @unchecked Sendable {
+    /// The way in which the last process ended, if the simulator did not end it.
+    enum Fate: Equatable {
+        case fine
+        /// It refused to start or stopped itself, with this one-line reason.
+        case stopped(String)
+    }
+
+    let index: Int
+    let id: NodeID
+    let disk: SimulatedDisk
+    /// The mark. It is kept apart from the data, so that it survives their loss (rule M10).
+    let mark = MemoryMarkStore()
+    var clock: SimulatedClock
+    var random: SeededRandom
+    var process: SimulatedProcess?
+    var starts = 0
+    var fate = Fate.fine
+    var pausedUntil: Instant?
+    /// Damage to its data that the node cannot know of, until it is repaired.
+    var damage: Damage?
+    /// The first index that it appended as a leader that was cut off.
+    var strandedFrom: LogIndex?
+    /// The number of further faults to cause while its log is being repaired.
+    var troubles = 0
+    /// The defect of the program that it runs; nil if the program has none.
+    var defect: MachineDefect?
+    /// The number of the program that it runs. A corrected program has another one.
+    var program: UInt64 = 1
+    /// Counts its crashes in the machine, over all runs (rule C12).
+    var crashes = CrashCounter()
+    /// The state after the previous step, for the properties.
+    var seen = Observation()
+    var leadingSince = Instant.origin
+    /// The time since which it leads although a committed configuration leaves it out.
+    var outsideSince: Instant?
+    /// Whether the simulator holds the bodies of its snapshots, and not a user's own storage.
+    var usesImages = true
+    /// The time when its configuration last changed.
+    var configuredAt = Instant.origin
+    /// The time when it was last paused or its clock jumped.
+    var disturbedAt = Instant.origin
+    /// The initial data of a formed cluster, for a user's own storage.
+    var formation: StorageBatch?
+    /// The possible contents of its disk; nil before its first start.
+    var wholes: WholeWrites?
+    /// Its promise to a leader, by its own clock. A restart does not cancel it.
+    var promise = GivenPromise()
+    /// The end of its log when it decided on its last vote.
+    var endAtVote = LogIndex.zero
+    /// The number of campaigns since it last knew a leader.
+    var campaigns = 0
+    /// The submission times of writes that are not durable yet, by its own clock, oldest first.
+    var submissions: [Instant] = []
+    /// Whether it may stop itself at present, because a sync of its disk fails.
+    var mayStopItself = false
+    /// The last entry that its machine has applied or restored in this run.
+    var applied = LogIndex.zero
+    /// The state that was last read from a snapshot and will soon replace the machine's.
+    var restored = LogIndex.zero
+    /// The end of its log before the writes in progress, which may cut it.
+    var held = LogIndex.zero
+    /// The position of its machine, including a restore in progress.
+    var reached: LogIndex {
+        // A witness has no machine.
+        if let engine = process?.driver?.engine, engine.isWitness { return engine.appliedIndex }
+        return max(applied, restored)
+    }
+    /// The time when a message from each node last arrived here, by index.
+    var heardFrom: [Instant]
+
+    init(index: Int, disk: SimulatedDisk, clock: SimulatedClock, random: SeededRandom, nodes: Int) {
+        self.index = index
+        id = NodeID(UInt64(index + 1))
+        self.disk = disk
+        self.clock = clock
+        self.random = random
+        heardFrom = [Instant](repeating: .origin, count: nodes)
+    }
+
+    /// Keeps a copy that an operator may restore later.
+    func keepCopy() { disk.keepCopy(mark: mark.stored) }
+
+    var isUp: Bool { process != nil }
+    /// Whether it runs and has not stopped itself.
+    var isWorking: Bool { process?.driver.map { !$0.engine.isFenced } ?? false }
+    var isLeader: Bool { process?.driver?.engine.role == .leader && isWorking }
+    var member: Member? { process?.driver?.engine.member ?? disk.image.hardState?.member }
+}
+
+/// A defect of a program: its machine fails at one command, until a corrected program is started.
+struct MachineDefect: Sendable {
+    /// Whether the machine crashes there, and does not throw an error.
+    let isFatal: Bool
+    /// The number of crashes.
+    var crashes = 0
+    /// The index of the command; nil until the machine has come to one.
+    var index: LogIndex?
+}
+
+enum Damage: String, Sendable {
+    /// Entries cannot be read. They come back from a leader (rule D3).
+    case rot
+    case wiped, rolledBack
+    // The mark is affected too, so the node cannot know of the loss.
+    /// It is now a new node with a new incarnation and without a cluster.
+    case emptied
+    /// Its peers detect it.
+    case rolledBackWithMark
+}
+
+/// A voter's promise to vote for no other node (rule R4).
+struct GivenPromise {
+    var until = Instant.origin
+    var term = Term.zero
+    /// The simulated time of the promise.
+    var given = Instant.origin
+    /// The process that gave it.
+    var start = 0
+}
+
+/// The last observed state of a process.
+struct Observation {
+    var term = Term.zero
+    var role = EngineRole.follower
+    var votedFor: Member?
+    var commitIndex = LogIndex.zero
+    var last = LogID.zero
+    var hasLeader = false
+    var configuration = LogID.zero
+    var campaign: UInt64 = 0
+    var isRemoved = false
+    var lastLeaderContact: Instant?
+    var flushed = LogIndex.zero
+    var isDiskFull = false
+    var isHalted = false
+    var base = LogID.zero
+}

@@ -1,0 +1,98 @@
+import RaftTesting
+import RaftCore
+import RaftMembership
+
+/// One process of a simulated node, from its start to its end. Events that it scheduled end with it.
+///
+/// Unchecked, because a simulation is confined to one thread.
+final class SimulatedProcess: @unchecked Sendable {
+    let node: SimulatedNode
+    let number: Int
+    let cluster: ClusterCore
+    private(set) var isDead = false
+    /// Whether it handles received messages yet.
+    var hasBegun = false
+    /// The number of effects that remain before the process is killed; nil if no crash is planned.
+    var boundariesLeft: Int?
+    /// Whether entries have rotted since the process read its log, so that it does not know of the damage.
+    var rotsUnnoticed = false
+    let timers = SimulatedTimers()
+    var storage: SimulatedStorage?
+    var storageQueue: SimulatedQueue?
+    var driver: Driver?
+    var receiver: (any TransportReceiver)?
+    /// The identity that its transport shows to peers.
+    var identity: NodeIdentity?
+    /// The public `Raft` object, for any machine.
+    var raft: AnyObject?
+    var watch: NodeWatch?
+    /// The highest version of the machine that its program knows.
+    var knownVersion = 1
+
+    /// The random source of its environment.
+    var random: SeededRandom
+    /// The random source for the delays of its machine.
+    var machineRandom: SeededRandom
+
+    init(
+        node: SimulatedNode, number: Int, cluster: ClusterCore, random: SeededRandom, machineRandom: SeededRandom
+    ) {
+        self.node = node
+        self.number = number
+        self.cluster = cluster
+        self.random = random
+        self.machineRandom = machineRandom
+    }
+
+    /// Returns whether the process is alive for its next effect. A crash that is planned for this moment happens
+    /// here.
+    func passesBoundary() -> Bool {
+        if isDead { return false }
+        guard let left = boundariesLeft else { return true }
+        boundariesLeft = left - 1
+        guard left <= 0 else { return true }
+        cluster.crash(node)
+        return false
+    }
+
+    /// Kills the process. Its memory is lost.
+    func die() {
+        isDead = true
+        // The process may go on for a moment, but what it does has no effect any more.
+        node.crashes = node.crashes.copied()
+        driver?.probe = nil
+        driver?.discard()
+        driver = nil
+        receiver = nil
+        raft = nil
+        watch = nil
+        storage = nil
+        storageQueue = nil
+    }
+}
+
+/// The timers of one process, by job. A later call for the same job replaces the earlier one.
+final class SimulatedTimers {
+    private var current: [(job: ObjectIdentifier, generation: UInt64)] = []
+    private var last: UInt64 = 0
+
+    func set(_ job: any Job) -> UInt64 {
+        last += 1
+        let id = ObjectIdentifier(job)
+        if let at = current.firstIndex(where: { $0.job == id }) {
+            current[at].generation = last
+        } else {
+            current.append((id, last))
+        }
+        return last
+    }
+
+    func isCurrent(_ job: any Job, _ generation: UInt64) -> Bool {
+        let id = ObjectIdentifier(job)
+        guard let at = current.firstIndex(where: { $0.job == id }), current[at].generation == generation else {
+            return false
+        }
+        current.remove(at: at)
+        return true
+    }
+}

@@ -1,0 +1,274 @@
+import RaftTesting
+public import RaftCore
+public import RaftMembership
+
+/// A simulated run: a cluster with a workload and the faults of a plan, then a calm period in which it must work
+/// again.
+///
+/// The plan, and so its seed, decides everything: the same plan gives the same run, bit for bit, in any build. A run
+/// uses one thread; several may run in parallel.
+public final class Simulation<Work: Workload> {
+    typealias Machine = Work.Machine
+
+    let plan: SimulationPlan
+    let requirements: SimulationRequirements
+    let cluster: SimulatedCluster<Machine>
+    let core: ClusterCore
+    let clients: ClientPool<Work>
+    private var faultsDone = 0
+    private var random: SeededRandom
+
+    /// Creates a run.
+    /// - Parameters:
+    ///   - storage: opens a storage of your own at each start of a node, on the files that the last process left. It
+    ///     must recover what was committed. Nil for the simulator's own storage.
+    ///   - trace: receives a line for each event.
+    public convenience init(
+        _ plan: SimulationPlan, workload: Work, requirements: SimulationRequirements = .full,
+        storage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil, trace: ((String) -> Void)? = nil
+    ) throws {
+        try self.init(
+            plan, workload: workload, requirements: requirements, storage: storage, mutation: nil, trace: trace)
+    }
+
+    package init(
+        _ plan: SimulationPlan, workload: Work, requirements: SimulationRequirements = .full,
+        storage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil, mutation: Mutation?,
+        trace: ((String) -> Void)? = nil
+    ) throws {
+        self.plan = plan
+        self.requirements = requirements
+        random = SeededRandom(seed: plan.seed, of: .administrator)
+        cluster = try SimulatedCluster(
+            plan.cluster, seed: plan.seed, mutation: mutation, trace: TraceRecorder(listener: trace),
+            makeStorage: storage, makeMachine: { workload.makeMachine() })
+        core = cluster.core
+        core.allowsAnyLoss = plan.isOverBudget
+        clients = ClientPool(cluster, workload, plan: plan)
+    }
+
+    /// Runs the simulation.
+    /// - Throws: `SimulationFailure`.
+    public func run() throws(SimulationFailure) -> SimulationReport {
+        do {
+            try trouble()
+            try calm()
+            try judge()
+        } catch {
+            let end = troubleEnded ?? cluster.now
+            throw SimulationFailure(
+                seed: plan.seed, property: error.property, what: error.what, at: error.at.rawValue - 1_000_000_000,
+                faults: plan.faults.filter { $0.at <= end }, end: (end + 999_999) / 1_000_000 * 1_000_000,
+                fingerprint: core.world.trace.fingerprint)
+        }
+        return SimulationReport(
+            seed: plan.seed, time: cluster.now, completedOperations: clients.completed,
+            unknownOperations: clients.unknown, faults: faultsDone, leaderChanges: core.properties.leaderChanges,
+            entries: core.properties.committed.count, events: core.world.eventCount,
+            fingerprint: core.world.trace.fingerprint, coverage: core.world.coverage)
+    }
+
+    // MARK: Trouble
+
+    private var hasSeenEnough: Bool {
+        cluster.now + 15 * second >= requirements.time && clients.completed >= requirements.operations
+            && faultsDone >= requirements.faults && core.properties.leaderChanges >= requirements.leaderChanges
+    }
+
+    private let second: UInt64 = 1_000_000_000
+    private var isTroubled: Bool { troubleEnded == nil }
+    private var troubleEnded: UInt64?
+
+    private func trouble() throws(Violation) {
+        for fault in plan.faults {
+            core.world.after(fault.at) { [unowned self] in
+                guard isTroubled else { return }
+                faultsDone += 1
+                core.strike(fault)
+            }
+        }
+        formWhenPristine()
+        keepCopies()
+        askTheEmptied()
+        clients.start()
+        if let end = plan.end {
+            try core.world.run(for: end)
+        } else {
+            while !hasSeenEnough, cluster.now < SimulationPlan.longest { try core.world.run(for: second) }
+        }
+        troubleEnded = cluster.now
+    }
+
+    /// Requests the formation of the cluster from any of its nodes, until it is formed (rule M9).
+    private func formWhenPristine() {
+        guard !plan.cluster.isFormed else { return }
+        core.world.after(random.next(in: 10_000_000...400_000_000)) { [unowned self] in
+            let named = core.nodes.prefix(plan.cluster.nodes)
+            let members = Dictionary(uniqueKeysWithValues: named.map { ($0.id, ["memory:\($0.id)"]) })
+            var isDone = true
+            for node in named {
+                guard let raft = cluster.raft(node), node.isWorking else {
+                    isDone = false
+                    continue
+                }
+                if raft.driver.engine.membership.isEmpty { isDone = false }
+                if random.chance(isTroubled ? 500 : 1000) { raft.bootstrap(members) { _ in } }
+            }
+            if !isDone { formWhenPristine() }
+        }
+    }
+
+    /// Keeps copies of disks that an operator might restore by mistake.
+    private func keepCopies() {
+        core.world.after(5 * second) { [unowned self] in
+            for node in core.nodes where node.damage == nil { node.keepCopy() }
+            if isTroubled { keepCopies() }
+        }
+    }
+
+    /// Asks a node with an empty disk to form the cluster, as an operator might who takes it for a new one. It must
+    /// refuse and name a node that has data (rules M9, M10).
+    private func askTheEmptied() {
+        core.world.after(second / 4) { [unowned self] in
+            let named = core.nodes.prefix(plan.cluster.nodes)
+            let members = Dictionary(uniqueKeysWithValues: named.map { ($0.id, ["memory:\($0.id)"]) })
+            for node in core.nodes where node.disk.hasLostData && node.disk.image.hardState?.cluster == nil {
+                cluster.raft(node)?.bootstrap(members) { [unowned core] in core.properties.calledToForm(node, $0) }
+            }
+            if isTroubled { askTheEmptied() }
+        }
+    }
+
+    // MARK: Calm
+
+    /// The nodes that can still take part and are members, or will be when their damage is repaired.
+    private var sound: [SimulatedNode] {
+        let members = core.properties.committedConfiguration.membership
+        return core.nodes.filter { node in
+            (node.damage ?? .rot) == .rot
+                && (members.isEmpty || node.member.map { members.slot(of: $0) != nil } ?? false)
+        }
+    }
+
+    private func calm() throws(Violation) {
+        core.heal()
+        // An otherwise healthy cluster must work while the confused node is there.
+        core.confusedNode?.staysUntil = .distantFuture
+        let members = core.properties.committedConfiguration.membership
+        let isQuorumLeft = core.properties.isQuorum(of: members) { core.properties.isIntact($0) }
+        guard members.isEmpty || isQuorumLeft else {
+            guard plan.isOverBudget else { throw violation("plan", "damage within the budget leaves no quorum") }
+            core.world.coverage.add(.tooFewLeft)
+            // The cluster cannot work any more, but the calls still end.
+            clients.stop()
+            try core.world.run(for: 20 * second)
+            try endCalls()
+            return
+        }
+        let timeout = 20 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds + 5 * second
+        if plan.cluster.isFormed == false {
+            try wait(20 * second, for: "M9", otherwise: "the cluster was not formed") {
+                // A node that was removed before it learned anything has no peer left to tell it.
+                let members = self.core.properties.committedConfiguration.membership
+                return self.core.nodes.prefix(self.plan.cluster.nodes).allSatisfy { node in
+                    self.cluster.raft(node)?.driver.engine.membership.isEmpty == false
+                        || (!members.isEmpty && node.member.map { members.slot(of: $0) == nil } ?? false)
+                }
+            }
+        }
+        try wait(timeout, for: "liveness", otherwise: "no leader") { self.cluster.leader != nil }
+        let target = core.properties.lastCommitted
+        try wait(timeout + 30 * second, for: "liveness", otherwise: "the calm cluster commits nothing") {
+            self.core.properties.lastCommitted > target
+        }
+        core.confusedNode?.staysUntil = .origin
+        clients.stop()
+        try waitWhileSomethingMoves(timeout + 60 * second, for: "M3", otherwise: "a membership change does not end") {
+            guard let engine = self.cluster.leader?.process?.driver?.engine else { return false }
+            return engine.change == nil && engine.effective.id == engine.committed.id && !engine.membership.isJoint
+                && !engine.membership.members.contains {
+                    $0.promoteWhenCaughtUp && self.mayVote($0, in: engine.membership)
+                }
+                && engine.membership.voters.contains(engine.member.id)
+        }
+        try waitWhileSomethingMoves(
+            timeout + 60 * second, for: "M10", otherwise: "some nodes that lost their data are not accepted again"
+        ) {
+            self.core.properties.missing(in: self.core.properties.committedConfiguration.membership).isEmpty
+        }
+        try waitWhileSomethingMoves(timeout + 60 * second, for: "liveness", otherwise: "some nodes stay behind") {
+            // A node with a full disk retries after a while (rule D4).
+            self.sound.allSatisfy {
+                $0.isWorking && $0.reached == self.core.properties.lastCommitted
+                    && $0.process?.driver?.engine.room.isFull != true
+            }
+                && self.cluster.leader?.seen.last.index == self.core.properties.lastCommitted
+        }
+        if plan.isOverBudget, core.nodes.contains(where: \.disk.hasLostData) { core.world.coverage.add(.enoughLeft) }
+        try endCalls()
+        // Messages in transit arrive. A removed node that has lost its data cannot be told, so its leader gives up on
+        // it after a while.
+        let isLeaving = cluster.leader?.process?.driver?.engine.progress.contains { $0.departure != nil } ?? false
+        let electionTimeouts: UInt64 = isLeaving ? 17 : 8
+        try core.world.run(
+            for: 3 * second + electionTimeouts * plan.cluster.raft.electionTimeout.upperBound.nanoseconds)
+        if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
+    }
+
+    /// Waits until all calls have ended. A forwarded command may wait for thirty election timeouts, and a little longer
+    /// until its node notices it.
+    private func endCalls() throws(Violation) {
+        try core.world.run(for: 45 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds) {
+            self.clients.openCalls() == nil
+        }
+    }
+
+    /// Returns whether the learner may vote. A witness waits until there are enough full voters (rule X1).
+    private func mayVote(_ learner: Membership.Record, in membership: Membership) -> Bool {
+        guard learner.isWitness else { return true }
+        let witnesses = membership.voters.count { membership.kind(of: $0) == .witness }
+        return 2 * (witnesses + 1) <= membership.voters.count + 1
+    }
+
+    private func wait(
+        _ span: UInt64, for property: String, otherwise what: String, until isDone: () -> Bool
+    ) throws(Violation) {
+        if try core.world.run(for: span, until: isDone) { return }
+        throw violation(property, "\(what) within \(span / 1_000_000) ms of calm: \(core.summary)")
+    }
+
+    /// Extends the time as long as logs grow, because a node that is far behind on a slow link needs long.
+    private func waitWhileSomethingMoves(
+        _ span: UInt64, for property: String, otherwise what: String, until isDone: () -> Bool
+    ) throws(Violation) {
+        var before: UInt64?
+        while true {
+            let sum = core.nodes.reduce(0) { $0 + $1.reached.rawValue }
+            if before == sum { throw violation(property, "\(what), and nothing changes any more: \(core.summary)") }
+            before = sum
+            if try core.world.run(for: span, until: isDone) { return }
+        }
+    }
+
+    private func violation(_ property: String, _ what: String) -> Violation {
+        core.world.fail(property, what)
+        return Violation(property: property, what: what, at: core.world.now)
+    }
+
+    // MARK: Judgement
+
+    private func judge() throws(Violation) {
+        for node in core.nodes {
+            guard let damage = node.damage, damage != .rot, node.isUp else { continue }
+            throw violation("M10", "node \(node.id) takes part although its data is \(damage.rawValue)")
+        }
+        if let what = clients.openCalls() ?? core.openAdministration() { throw violation("W1", what) }
+        do {
+            try clients.judge()
+        } catch let found as Violation {
+            throw violation(found.property, found.what)
+        } catch {
+            throw violation("linearizability", "\(error)")
+        }
+    }
+}

@@ -1,0 +1,46 @@
+/// The statistics of a run.
+public struct SimulationReport: Sendable {
+    public var seed: UInt64
+    /// The simulated time in nanoseconds.
+    public var time: UInt64
+    /// The number of operations whose outcome the client learned.
+    public var completedOperations: Int
+    /// The number of operations that may or may not have taken effect.
+    public var unknownOperations: Int
+    public var faults: Int
+    public var leaderChanges: Int
+    /// The number of committed entries.
+    public var entries: Int
+    /// The number of simulator events.
+    public var events: Int
+    /// A hash of all events. Equal for identical runs.
+    public var fingerprint: UInt64
+    public var coverage: Coverage
+}
+
+/// A property that did not hold in a run.
+public struct SimulationFailure: Error, Sendable, CustomStringConvertible {
+    public var seed: UInt64
+    /// The rule's id, or the paper's name of the property.
+    public var property: String
+    /// A description of the violation.
+    public var what: String
+    /// The time of the failure, in simulated nanoseconds from the start.
+    public var at: UInt64
+    /// The faults that had started by then.
+    public var faults: [PlannedFault]
+    /// The time when the faults ended, in simulated nanoseconds, rounded up to a millisecond. The same plan with this
+    /// `end` fails too.
+    public var end: UInt64
+    /// A hash of all events. Equal for identical runs.
+    public var fingerprint: UInt64
+
+    public var description: String { "seed \(seed), \(at / 1_000_000) ms: \(property): \(what)" }
+}
+
+extension SimulationFailure {
+    /// Creates the failure of a run that could not start.
+    package init(seed: UInt64, atStart error: any Error) {
+        self.init(seed: seed, property: "start", what: "\(error)", at: 0, faults: [], end: 0, fingerprint: 0)
+    }
+}

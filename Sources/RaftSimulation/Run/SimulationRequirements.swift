@@ -1,0 +1,27 @@
+/// The minimum that a run must reach before its faults may end.
+public struct SimulationRequirements: Sendable {
+    /// The simulated time in nanoseconds, including the calm period at the end.
+    public var time: UInt64
+    /// The number of completed client operations.
+    public var operations: Int
+    public var faults: Int
+    public var leaderChanges: Int
+
+    public init(time: UInt64, operations: Int, faults: Int, leaderChanges: Int) {
+        self.time = time
+        self.operations = operations
+        self.faults = faults
+        self.leaderChanges = leaderChanges
+    }
+
+    /// Five minutes, 1,000 operations, 20 faults, 5 changes of leader.
+    public static let full = SimulationRequirements(
+        time: 300_000_000_000, operations: 1000, faults: 20, leaderChanges: 5)
+
+    /// Whether the time is too short for pauses of the clients.
+    package var isShort: Bool { time < 60_000_000_000 }
+
+    /// A tenth of the full requirements, for quick checks.
+    public static let short = SimulationRequirements(
+        time: 30_000_000_000, operations: 100, faults: 5, leaderChanges: 1)
+}

@@ -1,0 +1,35 @@
+import RaftTesting
+
+/// The kinds of objects that have their own random numbers in a simulation.
+enum RandomOwner: UInt64 {
+    case cluster = 1
+    /// A link, identified by its ends.
+    case link
+    /// A part of one process, identified by the node and its start time.
+    case process, disk, machine
+    /// The faults and restarts of a node.
+    case server
+    case client, administrator
+    /// The time that a process listens before it begins.
+    case start
+    /// The errors of the clocks.
+    case clocks
+    /// A client's use of sessions.
+    case session
+    /// The visits and messages of a confused node.
+    case confusedNode
+    /// The time of an upgrade.
+    case upgrade
+}
+
+extension SeededRandom {
+    /// Creates the generator of one object in a simulation. It does not depend on other objects, so leaving one out
+    /// does not change the random choices of the rest.
+    init(seed: UInt64, of owner: RandomOwner, _ first: Int = 0, _ second: UInt64 = 0) {
+        self.init(seed: seed)
+        for word in [owner.rawValue, UInt64(first), second] {
+            self = SeededRandom(seed: next() ^ word &* 0xD6E8_FEB8_6659_FD93)
+        }
+        self = fork()
+    }
+}

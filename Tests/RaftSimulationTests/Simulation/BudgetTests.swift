@@ -1,0 +1,37 @@
+@testable import RaftSimulation
+import RaftCore
+import Testing
+
+/// Tests data loss that is too much for a cluster (M10).
+@Suite("More damage than a cluster tolerates")
+struct BudgetTests {
+    /// Simulates three voters and two learners. The disks of these nodes, by index, are emptied one after the other.
+    private func run(emptying nodes: [Int]) throws -> SimulationReport {
+        var options = ClusterOptions()
+        options.nodes = 5
+        options.learners = 2
+        var plan = SimulationPlan(seed: 1, options: options)
+        plan.faults.removeAll { $0.kind.isDamage }
+        plan.isOverBudget = true
+        for (position, node) in nodes.enumerated() {
+            plan.faults[2 * position + 1].kind = .wipe
+            plan.faults[2 * position + 1].node = node
+        }
+        plan.end = 30_000_000_000
+        return try Simulation(plan, workload: RegisterWorkload(keys: 2), requirements: .short).run()
+    }
+
+    @Test("If the remaining nodes are a quorum of the voters, they converge and serve, however few they are")
+    func enoughLeft() throws {
+        let report = try run(emptying: [0, 3, 4])
+        #expect(report.coverage[.enoughLeft] == 1 && report.coverage[.tooFewLeft] == 0)
+        #expect(report.coverage[.newIncarnation] >= 3)
+    }
+
+    @Test("If the remaining nodes are not a quorum, they violate no property, and their calls end")
+    func tooFewLeft() throws {
+        let report = try run(emptying: [0, 1])
+        #expect(report.coverage[.enoughLeft] == 0 && report.coverage[.tooFewLeft] == 1)
+        #expect(report.coverage[.newIncarnation] >= 2)
+    }
+}

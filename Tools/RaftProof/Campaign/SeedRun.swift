@@ -1,0 +1,44 @@
+package import RaftSimulation
+package import RaftCore
+
+/// A seed's run with the simulator's own workload.
+package enum SeedRun {
+    /// The part of a seed's plan to run: all of it, or what remains after narrowing down a failure.
+    package struct Selection: Hashable, Sendable {
+        /// The numbers of the faults to run; nil for all.
+        package var faults: Set<Int>?
+        /// The time when faults end, in simulated nanoseconds; nil to continue until the requirements are met.
+        package var end: UInt64?
+
+        package static let everything = Selection()
+
+        package init(faults: Set<Int>? = nil, end: UInt64? = nil) {
+            self.faults = faults
+            self.end = end
+        }
+    }
+
+    /// Runs a seed.
+    /// - Throws: `SimulationFailure`.
+    package static func run(
+        _ seed: UInt64, requirements: SimulationRequirements = .full, options: ClusterOptions? = nil,
+        mutation: Mutation? = nil, selection: Selection = .everything, trace: ((String) -> Void)? = nil
+    ) throws(SimulationFailure) -> SimulationReport {
+        var plan = SimulationPlan(seed: seed, options: options, mayBesiege: true)
+        if requirements.isShort { plan.rest = nil }
+        // In addition to the seeds' own faults. All other seeds stay the same.
+        if options == nil, seed % 4 == 2 { plan.addConfusedNode() }
+        if options == nil, seed % 8 == 0 { plan.addUpgrade() }
+        if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
+        plan.end = selection.end
+        let workload = RegisterWorkload(keys: 1 + Int(seed % 5))
+        let simulation: Simulation<RegisterWorkload>
+        do {
+            simulation = try Simulation(
+                plan, workload: workload, requirements: requirements, mutation: mutation, trace: trace)
+        } catch {
+            throw SimulationFailure(seed: seed, atStart: error)
+        }
+        return try simulation.run()
+    }
+}
