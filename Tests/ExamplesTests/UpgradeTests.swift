@@ -1,7 +1,7 @@
-@testable import RaftSimulation
 import RaftCore
 import Testing
 
+@testable import RaftSimulation
 @testable import RaftTesting
 @testable import StockDaemon
 

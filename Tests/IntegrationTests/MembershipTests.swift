@@ -1,9 +1,9 @@
-import RaftProof
-import RaftSimulation
 import Foundation
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProof
+import RaftSimulation
 import Testing
 
 /// Changes the members while clients write. The clients may get unknown outcomes, but no other errors.

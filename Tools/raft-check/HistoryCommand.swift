@@ -1,7 +1,7 @@
-import RaftProof
-import RaftSimulation
 import ArgumentParser
 import Foundation
+import RaftProof
+import RaftSimulation
 
 /// The command `raft-check history`.
 struct HistoryCommand: ParsableCommand {

@@ -1,5 +1,5 @@
-import RaftProof
 import ArgumentParser
+import RaftProof
 
 /// The command `raft-check sample`, which prints a history for tests of the checker.
 struct HistorySampleCommand: ParsableCommand {

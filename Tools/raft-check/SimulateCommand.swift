@@ -1,8 +1,8 @@
-import RaftProof
-import RaftSimulation
 import ArgumentParser
 import Dispatch
 import RaftCore
+import RaftProof
+import RaftSimulation
 import Synchronization
 
 /// The command `raft-check simulate`.

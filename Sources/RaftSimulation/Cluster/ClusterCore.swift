@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// The nodes, network and disks of a simulation, for any state machine.
 ///

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 import RaftTracing
 
 /// A cluster of production engines and drivers with simulated time, network, disks and processes. `Simulation` and

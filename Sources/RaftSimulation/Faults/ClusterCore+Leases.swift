@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 // Faults against leases: a leader continues for a while although others have elected a new one (rules R4 to R6).
 extension ClusterCore {

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 // Faults that happen while a damaged log is being repaired (rule D3).
 extension ClusterCore {

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// A node with wrong information about itself and others, such as a node on a copied directory, a node of another
 /// cluster, or a test program.

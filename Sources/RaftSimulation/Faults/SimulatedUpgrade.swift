@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 /// A new release of the machine, with which processes start from some moment on (rules C9, C10). It knows version 2,
 /// which about a quarter of all commands need.

@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 // Seeds that only test leases. Leases depend on clocks, and the faults that could break them are short.
 extension SimulationPlan {

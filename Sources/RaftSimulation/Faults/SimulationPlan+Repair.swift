@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 // Seeds that only test damaged logs. A log is repaired in several writes, from leaders of several terms, and other
 // faults in that time decide whether anything is lost (rule D3).

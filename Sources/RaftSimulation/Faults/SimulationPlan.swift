@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 /// The plan of a simulation, made from a seed: the cluster, its options, and the faults with their times.
 public struct SimulationPlan: Sendable {

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// A message in transit, with the state of its sender when it left. It is an object, so that the queue moves only a
 /// reference.

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// A disk with delays and faults. Its contents survive the processes that use it.
 final class SimulatedDisk {

@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 /// The clock, random source and queues of one simulated process.
 struct SimulatedEnvironment: RuntimeEnvironment {

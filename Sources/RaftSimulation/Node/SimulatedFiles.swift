@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 /// The files of one simulated node, for a custom storage. Data that was written but not synced is lost when the
 /// process ends, or remains in part. The process may end before any call. File names are durable at once.

@@ -1,7 +1,7 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
 import RaftMemory
+import RaftTesting
 
 /// A simulated node: its running process, and the state that survives restarts.
 ///

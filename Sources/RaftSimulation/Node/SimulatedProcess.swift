@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// One process of a simulated node, from its start to its end. Events that it scheduled end with it.
 ///

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// Snapshot bodies on the disk of one process. Finished bodies are durable. After a crash, a part remains of a body
 /// that was being received, and nothing of one that was being taken.

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// The storage of one process. Production code calls it like any other, and the simulated disk decides the result.
 ///

@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 // Clients with sessions (D§6.3). They repeat an operation until its outcome is known, and it counts once in the
 // history (rule W4).

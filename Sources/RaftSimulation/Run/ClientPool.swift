@@ -1,6 +1,6 @@
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftTesting
 
 /// The clients of a simulation, each with one call at a time. They look for the leader, follow hints, give up after a
 /// while, and record what they saw.

@@ -1,5 +1,5 @@
-import RaftTesting
 import RaftCore
+import RaftTesting
 
 /// The kinds of reads that the clients of a simulation use.
 enum ReadMix {

@@ -1,6 +1,6 @@
-import RaftTesting
 public import RaftCore
 public import RaftMembership
+import RaftTesting
 
 /// A simulated run: a cluster with a workload and the faults of a plan, then a calm period in which it must work
 /// again.

@@ -1,5 +1,5 @@
-public import RaftTesting
 import RaftCore
+public import RaftTesting
 
 /// A workload that reads, writes, deletes and compare-and-sets a few registers. Every value is written only once, so
 /// a read shows which write it saw.

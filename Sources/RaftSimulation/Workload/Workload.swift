@@ -1,5 +1,5 @@
-public import RaftTesting
 public import RaftCore
+public import RaftTesting
 
 /// The operations of clients on a simulated cluster, and a check of what they saw.
 ///

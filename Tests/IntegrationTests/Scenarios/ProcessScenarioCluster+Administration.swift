@@ -1,8 +1,8 @@
-import RaftProof
 import Foundation
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProof
 
 // Each call uses its own client, which finds the leader, as `raftctl` does.
 extension ProcessScenarioCluster {

@@ -1,8 +1,8 @@
-import RaftProof
 import Foundation
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProof
 
 /// A cluster of `raftd` processes with LMDB and Unix sockets. It kills and pauses them with signals, uses the client
 /// library, and cuts links with a relay.

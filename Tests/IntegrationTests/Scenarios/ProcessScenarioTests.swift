@@ -1,7 +1,7 @@
-import RaftProof
 import Foundation
 import RaftClient
 import RaftCore
+import RaftProof
 import Testing
 
 extension RealProcesses {

@@ -1,8 +1,8 @@
-import RaftProof
 import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership
+import RaftProof
 
 /// A client for scenarios that uses the client library with real nodes.
 struct ScenarioClient: Sendable {

@@ -1,6 +1,7 @@
 import RaftProof
-@testable import RaftSimulation
 import Testing
+
+@testable import RaftSimulation
 
 @Suite("The linearizability checker on 20,000 operations by 50 clients")
 struct LargeHistoryTests {

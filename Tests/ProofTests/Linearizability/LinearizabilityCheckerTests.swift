@@ -1,8 +1,8 @@
 import RaftProof
-@testable import RaftSimulation
+import RaftTesting
 import Testing
 
-import RaftTesting
+@testable import RaftSimulation
 
 @Suite("The linearizability checker")
 struct LinearizabilityCheckerTests {

@@ -1,6 +1,6 @@
+import RaftCore
 import RaftProof
 import RaftSimulation
-import RaftCore
 import Testing
 
 #if TestBuild

@@ -1,8 +1,8 @@
-import RaftSimulation
 import Glibc
 import RaftCore
 import RaftMembership
 import RaftProof
+import RaftSimulation
 import Testing
 
 /// Simulates whole clusters in this process, in a debug build. `SimulatorProcessTests` runs the release program.

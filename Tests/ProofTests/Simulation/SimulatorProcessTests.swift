@@ -1,5 +1,5 @@
-import RaftSimulation
 import RaftProof
+import RaftSimulation
 import Testing
 
 /// Tests `raft-check simulate` and `mutations`, with the release build in the variable `RAFT_CHECK`.

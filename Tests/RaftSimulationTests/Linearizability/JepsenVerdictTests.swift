@@ -1,6 +1,6 @@
+import Foundation
 import RaftProof
 import RaftSimulation
-import Foundation
 import Testing
 
 @Suite("The published verdicts on recorded histories of etcd")

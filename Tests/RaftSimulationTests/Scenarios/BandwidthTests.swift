@@ -1,8 +1,9 @@
-import RaftProof
-@testable import RaftSimulation
 import RaftCore
 import RaftMembership
+import RaftProof
 import Testing
+
+@testable import RaftSimulation
 
 @Suite("Simulated clusters on narrow links")
 struct BandwidthTests {

@@ -1,7 +1,7 @@
-import RaftProof
-import RaftSimulation
 import RaftCore
 import RaftMembership
+import RaftProof
+import RaftSimulation
 import Testing
 
 /// Single scenarios on a simulated cluster that the test controls. All properties are checked after each step.

@@ -1,7 +1,7 @@
-import RaftProof
-import RaftSimulation
 import RaftCore
 import RaftMembership
+import RaftProof
+import RaftSimulation
 import Testing
 
 /// Runs every scenario in simulations with many seeds. All properties are checked after each step.

@@ -1,8 +1,8 @@
-import RaftProof
-import RaftSimulation
 import Glibc
 import RaftCore
 import RaftMembership
+import RaftProof
+import RaftSimulation
 import Testing
 
 /// Simulated clusters with parts that work, but slowly (rule P10), and leadership that moves by itself (rule T3).

@@ -1,6 +1,7 @@
-@testable import RaftSimulation
 import RaftCore
 import Testing
+
+@testable import RaftSimulation
 
 /// Tests data loss that is too much for a cluster (M10).
 @Suite("More damage than a cluster tolerates")

@@ -1,6 +1,7 @@
-@testable import RaftSimulation
 import RaftCore
 import Testing
+
+@testable import RaftSimulation
 
 /// Tests a healthy cluster that gets messages from a node with wrong information about itself and others.
 @Suite("A confused node")

@@ -1,7 +1,8 @@
-@testable import RaftSimulation
 import RaftCore
 import RaftMembership
 import Testing
+
+@testable import RaftSimulation
 
 @Suite("Disks of the simulator")
 struct DiskImageTests {

@@ -1,7 +1,7 @@
-import RaftSimulation
 import RaftCore
 import RaftMembership
 import RaftMemory
+import RaftSimulation
 import Synchronization
 
 /// A storage that keeps a journal: a record for each commit, at the end of one file. The article shows it.

@@ -1,7 +1,7 @@
-import RaftSimulation
 import RaftCore
 import RaftMembership
 import RaftMemory
+import RaftSimulation
 import Synchronization
 import Testing
 

@@ -1,5 +1,5 @@
-package import RaftSimulation
 package import RaftCore
+package import RaftSimulation
 
 /// Narrows down a failing seed: it removes faults and ends them earlier, as long as the same property fails.
 ///

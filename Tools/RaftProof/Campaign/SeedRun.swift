@@ -1,5 +1,5 @@
-package import RaftSimulation
 package import RaftCore
+package import RaftSimulation
 
 /// A seed's run with the simulator's own workload.
 package enum SeedRun {

@@ -1,5 +1,5 @@
-import RaftSimulation
 package import RaftCore
+import RaftSimulation
 
 /// The checks that must detect each broken rule.
 package enum MutationCatalogue {

@@ -1,5 +1,5 @@
-import RaftTesting
 package import RaftMembership
+import RaftTesting
 
 /// One client of a load: a value that decides the next operation. The cluster performs them one at a time.
 package struct LoadClient: Sendable {

@@ -1,5 +1,5 @@
-import RaftSimulation
 import RaftMembership
+import RaftSimulation
 
 extension ScenarioRun {
     /// Stops the load and checks the result.

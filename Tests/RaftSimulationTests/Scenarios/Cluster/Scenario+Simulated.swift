@@ -1,7 +1,8 @@
-import RaftProof
-@testable import RaftSimulation
-import RaftTesting
 import RaftCore
+import RaftProof
+import RaftTesting
+
+@testable import RaftSimulation
 
 extension Scenario {
     /// Runs the scenario in a simulation. The seed decides the cluster and the load, and the same seed gives the same

@@ -1,5 +1,5 @@
-import RaftProof
 import RaftCore
+import RaftProof
 
 /// The key-value machine of scenarios. It is cheap enough to run inline, and its `Codable` conformance provides its
 /// snapshots.

@@ -1,8 +1,9 @@
-import RaftProof
-@testable import RaftSimulation
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftProof
+import RaftTesting
+
+@testable import RaftSimulation
 
 /// Clients of a simulated cluster. Each finds and follows the leader, or asks one node only.
 ///

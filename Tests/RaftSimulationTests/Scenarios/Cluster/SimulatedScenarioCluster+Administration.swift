@@ -1,7 +1,8 @@
-import RaftProof
-@testable import RaftSimulation
 import RaftCore
 import RaftMembership
+import RaftProof
+
+@testable import RaftSimulation
 
 // Administrative calls. Their answers are checked against the rules too.
 extension SimulatedScenarioCluster {

@@ -1,6 +1,7 @@
-@testable import RaftSimulation
-import RaftProof
 import RaftMembership
+import RaftProof
+
+@testable import RaftSimulation
 
 // What no other level can do. With these a simulated cluster is led through a single story by hand:
 //

@@ -1,8 +1,9 @@
-import RaftProof
-@testable import RaftSimulation
-import RaftTesting
 import RaftCore
 import RaftMembership
+import RaftProof
+import RaftTesting
+
+@testable import RaftSimulation
 
 /// A simulated cluster for scenarios: the production engine and driver with simulated time, network, disks and
 /// processes. The seed decides everything, so a failing scenario fails again with the same history.

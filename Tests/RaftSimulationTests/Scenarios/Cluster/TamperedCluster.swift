@@ -1,5 +1,5 @@
-import RaftProof
 import RaftMembership
+import RaftProof
 
 /// A cluster that reports one wrong fact, to test that the audit notices it.
 final class TamperedCluster: ScenarioCluster {
