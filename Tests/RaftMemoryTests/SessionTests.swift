@@ -14,23 +14,6 @@ struct SessionTests {
         }
     }
 
-    @Test("Each command of a session is applied once, also if several run at the same time")
-    func sideBySide() async throws {
-        let cluster = MemoryClusterTests.Cluster()
-        let leader = try await cluster.startAll()
-        let session = try await leader.openSession()
-        let outputs = try await withThrowingTaskGroup(of: Int.self) { group in
-            for number in 1...50 { group.addTask { try await session.propose(number) } }
-            return try await group.reduce(into: [Int]()) { $0.append($1) }
-        }
-        #expect(outputs.sorted() == Array(1...50))
-        #expect(await leader.status().openSessions == 1)
-        try await session.close()
-        #expect(await code { try await session.propose(1) } == .sessionExpired)
-        #expect(await leader.status().openSessions == 0)
-        await cluster.stopAll()
-    }
-
     @Test("An attempt that is repeated at another leader gets the first output (W4)")
     func otherLeader() async throws {
         let cluster = MemoryClusterTests.Cluster()
@@ -53,24 +36,19 @@ struct SessionTests {
         await cluster.stopAll()
     }
 
-    @Test("A session repeats a command until it is answered, even if a leader is lost (W4)")
-    func forwarding() async throws {
+    @Test("Only the leader opens a session, and a closed one takes no commands")
+    func openAndClose() async throws {
         let cluster = MemoryClusterTests.Cluster()
         let leader = try await cluster.startAll()
-        let old = await leader.status().node
-        let other = try #require(cluster.nodes[old == 1 ? 2 : 1])
-        let session = try await leader.openSession()
-        var attempts = 0
-        let output = try await session.propose(atMost: .seconds(30)) { call async throws(RaftError) in
-            attempts += 1
-            let output = try await leader.propose(5, as: call)
-            if attempts < 3 { throw RaftError(.unknown, "the answer \(output) was lost on the way") }
-            return output
-        }
-        #expect(output == 1 && attempts == 3)
-        #expect(try await leader.read { $0.values } == [5])
-        // A node that is not the leader cannot open a session, but names the leader.
+        let other = try #require(cluster.nodes[await leader.status().node == 1 ? 2 : 1])
         #expect(await code { try await other.openSession() } == .notLeader)
+        let session = try await leader.openSession()
+        #expect(await leader.status().openSessions == 1)
+        try await withCheckedThrowingContinuation { ended in leader.closeSession(session.id) { ended.resume(with: $0) }
+        }
+        let call = SessionCall(session: session.id, serial: 1, lowestUnanswered: 1)
+        #expect(await code { try await leader.propose(1, as: call) } == .sessionExpired)
+        #expect(await leader.status().openSessions == 0)
         await cluster.stopAll()
     }
 
@@ -79,11 +57,11 @@ struct SessionTests {
         let cluster = MemoryClusterTests.Cluster(size: 1)
         let leader = try await cluster.startAll()
         let session = try await leader.openSession()
-        #expect(await code { try await session.propose(-1) } == .refused)
         let call = SessionCall(session: session.id, serial: 1, lowestUnanswered: 1)
+        #expect(await code { try await leader.propose(-1, as: call) } == .refused)
         // The serial number was used already. The next command removes its result.
         #expect(await code { try await leader.propose(9, as: call) } == .refused)
-        #expect(try await session.propose(4) == 1)
+        #expect(try await leader.propose(4, as: SessionCall(session: session.id, serial: 2, lowestUnanswered: 2)) == 1)
         #expect(await code { try await leader.propose(9, as: call) } == .sessionExpired)
         await cluster.stopAll()
     }
@@ -100,5 +78,19 @@ struct SessionTests {
         }
         #expect(await leader.status().lastIndex == last)
         await cluster.stopAll()
+    }
+}
+
+// The calls that a daemon makes for its clients, for tasks.
+extension Raft {
+    fileprivate func openSession() async throws -> OpenedSession {
+        try await withCheckedThrowingContinuation { ended in openSession { ended.resume(with: $0) } }
+    }
+
+    fileprivate func propose(_ command: Machine.Command, as call: SessionCall) async throws -> Machine.Output {
+        let payload = try Machine.payload(of: command)
+        return try await withCheckedThrowingContinuation { ended in
+            propose(encoded: payload, as: call) { ended.resume(with: $0.map(\.output)) }
+        }
     }
 }

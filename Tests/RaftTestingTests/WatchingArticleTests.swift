@@ -16,12 +16,8 @@ struct WatchingArticleTests {
     }
 
     final class Router: Sendable {
-        let members = Mutex<[Member]>([])
-        func add(_ member: Member?, from membership: Membership) {
-            guard let member, membership.slot(of: member) != nil else { return }
-            members.withLock { $0.append(member) }
-        }
-        func remove(_ member: Member?) { members.withLock { $0.removeAll { $0 == member } } }
+        let members = Mutex<[NodeID]>([])
+        func use(_ membership: Membership) { members.withLock { $0 = membership.voters } }
     }
 
     struct Log: StateMachine {
@@ -39,14 +35,10 @@ struct WatchingArticleTests {
     }
 
     private func route(_ raft: Raft<Log>, _ router: Router) async {
-        for await event in raft.membershipEvents {
-            if event.missed > 0 { print("\(event.missed) events were dropped") }
-            switch event.kind {
-            case .joined: router.add(event.member, from: event.configuration.membership)
-            case .left: router.remove(event.member)
-            case .removed: print("this node was removed by entry \(event.configuration.id)")
-            default: break
-            }
+        var known: LogID?
+        for await status in raft.statusUpdates where status.isMembershipCommitted && status.membershipID != known {
+            known = status.membershipID
+            router.use(status.membership)
         }
     }
 
@@ -66,13 +58,13 @@ struct WatchingArticleTests {
         try await raft.wait(for: RaftCondition("nothing under way") { $0.pendingProposals == 0 })
         _ = try await raft.propose(1)
         // The task may start only after all of these events.
-        while scheduler.calls.withLock({ $0.isEmpty }) { await Task.yield() }
+        while scheduler.calls.withLock({ $0.isEmpty }) || router.members.withLock({ $0.isEmpty }) { await Task.yield() }
         await raft.shutdown()
         // The streams end when the node stops.
         await scheduling.value
         await routing.value
         #expect(scheduler.calls.withLock { !$0.isEmpty })
-        #expect(router.members.withLock { $0.allSatisfy { $0.id == 4 } })
+        #expect(router.members.withLock { $0 == [4] })
 
         let article = try Article("Sources/RaftCore/Documentation.docc/Watching.md")
         let source = try Article("Tests/RaftTestingTests/WatchingArticleTests.swift")

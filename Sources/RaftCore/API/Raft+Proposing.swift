@@ -34,23 +34,22 @@ extension Raft: Replicated {
         }
     }
 
-    func propose(
-        _ payload: [UInt8], version: Int, fence: Term? = nil, session: SessionRequest? = nil,
-        trace: TraceContext? = nil
+    private func propose(
+        _ payload: [UInt8], version: Int, fence: Term?, trace: TraceContext? = nil
     ) async throws(RaftError) -> Machine.Output {
         do {
             #if DEBUG
                 return try await withCheckedThrowingContinuation {
                     submit(
                         TaskProposal(
-                            payload: payload, version: version, fence: fence, session: session, trace: trace,
+                            payload: payload, version: version, fence: fence, trace: trace,
                             continuation: $0))
                 }
             #else
                 return try await withUnsafeThrowingContinuation {
                     submit(
                         TaskProposal(
-                            payload: payload, version: version, fence: fence, session: session, trace: trace,
+                            payload: payload, version: version, fence: fence, trace: trace,
                             continuation: $0))
                 }
             #endif

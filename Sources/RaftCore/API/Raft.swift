@@ -13,7 +13,7 @@ import Synchronization
 /// ```
 ///
 /// Any task may call it. Every call ends: with a value, or with a `RaftError` that says what happened. Every member
-/// takes commands and reads. Only the leader changes the membership and opens client sessions.
+/// takes commands and reads. Only the leader changes the membership.
 public final class Raft<Machine: StateMachine>: Sendable {
     package let driver: Driver
     /// The versions of the machine that this program knows.

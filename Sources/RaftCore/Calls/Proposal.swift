@@ -59,11 +59,11 @@ package final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unch
     private let continuation: Continuation
 
     package init(
-        payload: [UInt8], version: Int, fence: Term? = nil, session: SessionRequest? = nil, trace: TraceContext? = nil,
+        payload: [UInt8], version: Int, fence: Term?, trace: TraceContext?,
         continuation: Continuation
     ) {
         self.continuation = continuation
-        super.init(payload: payload, version: version, fence: fence, session: session, trace: trace)
+        super.init(payload: payload, version: version, fence: fence, trace: trace)
     }
 
     package override func succeed(_ output: Output) { continuation.resume(returning: output) }

@@ -73,7 +73,6 @@ extension Driver {
             observers.tally.note(event)
             trace(event)
             spans?.note(event, engine)
-            noteForWatchers(event)
         }
     }
 

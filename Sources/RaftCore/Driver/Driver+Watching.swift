@@ -6,13 +6,8 @@ extension Driver {
         // Earlier readers first get all events up to now. The new reader starts with the current state.
         execute()
         tellWatchers()
-        observers.watchers.add(watcher, as: id, engine, state: leadership)
+        observers.watchers.add(watcher, as: id, state: leadership)
         if isStopped { observers.watchers.finish() }
-    }
-
-    /// Passes an engine event to the readers of event streams, in order with the other effects (rule W5).
-    func noteForWatchers(_ event: EngineEvent) {
-        if !observers.watchers.isEmpty { observers.watchers.note(event, of: engine.member) }
     }
 
     func tellWatchers() {

@@ -3,16 +3,12 @@ import RaftMembership
 /// A reader of one of the event streams.
 enum Watcher: Sendable {
     case leadership(AsyncStream<RaftLeadership>.Continuation)
-    case membership(AsyncStream<NumberedEvent<MembershipEvent>>.Continuation)
-    case snapshots(AsyncStream<NumberedEvent<SnapshotEvent>>.Continuation)
     /// A wait until the applied index is above `after`. The closure is called once.
     case applied(after: LogIndex, @Sendable (Result<LogIndex, RaftError>) -> Void)
 
     func finish() {
         switch self {
         case .leadership(let continuation): continuation.finish()
-        case .membership(let continuation): continuation.finish()
-        case .snapshots(let continuation): continuation.finish()
         case .applied(_, let completion): completion(.failure(Driver.ended))
         }
     }
@@ -23,37 +19,21 @@ enum Watcher: Sendable {
 struct Watchers {
     private var leadership: [(id: UInt64, continuation: AsyncStream<RaftLeadership>.Continuation)] = []
     private var toldLeadership: RaftLeadership?
-    private var membership: [EventReader<MembershipEvent>] = []
-    private var membershipWatch: MembershipWatch?
-    private var snapshots: [EventReader<SnapshotEvent>] = []
-    private var snapshotWatch: SnapshotWatch?
     private var applied: [(id: UInt64, after: LogIndex, completion: @Sendable (Result<LogIndex, RaftError>) -> Void)] =
         []
 
     var isEmpty: Bool {
-        leadership.isEmpty && membershipWatch == nil && snapshotWatch == nil && applied.isEmpty
+        leadership.isEmpty && applied.isEmpty
     }
 
     /// Adds a reader, and sends it the current state.
-    mutating func add(_ watcher: Watcher, as id: UInt64, _ engine: RaftEngine, state: RaftLeadership) {
+    mutating func add(_ watcher: Watcher, as id: UInt64, state: RaftLeadership) {
         switch watcher {
         case .leadership(let continuation):
             continuation.yield(state)
             // If there are other readers, keep the last state that they received.
             if leadership.isEmpty { toldLeadership = state }
             leadership.append((id, continuation))
-        case .membership(let continuation):
-            var reader = EventReader(id: id, continuation)
-            let watch = membershipWatch ?? MembershipWatch(engine.configurations)
-            for event in watch.present { reader.yield(event) }
-            membershipWatch = watch
-            membership.append(reader)
-        case .snapshots(let continuation):
-            var reader = EventReader(id: id, continuation)
-            let watch = snapshotWatch ?? SnapshotWatch(purged: engine.log.base.index)
-            reader.yield(watch.present(engine.snapshots.newest?.id))
-            snapshotWatch = watch
-            snapshots.append(reader)
         case .applied(let index, let completion):
             applied.append((id, index, completion))
         }
@@ -61,17 +41,7 @@ struct Watchers {
 
     mutating func remove(_ id: UInt64) {
         leadership.removeAll { $0.id == id }
-        membership.removeAll { $0.id == id }
-        snapshots.removeAll { $0.id == id }
         endWaits { number, _ in number == id ? .failure(RaftError(.cancelled, "the wait was cancelled")) : nil }
-        if membership.isEmpty { membershipWatch = nil }
-        if snapshots.isEmpty { snapshotWatch = nil }
-    }
-
-    /// Sends an engine event to the readers that it concerns.
-    mutating func note(_ event: EngineEvent, of member: Member) {
-        if membershipWatch != nil { tell(membershipWatch?.note(event, of: member) ?? []) }
-        if snapshotWatch != nil { tell(snapshotWatch?.note(event) ?? []) }
     }
 
     /// Sends changes that the engine did not report as events. Call this after the effects of a turn (rule W5).
@@ -79,11 +49,6 @@ struct Watchers {
         if !leadership.isEmpty, state != toldLeadership {
             toldLeadership = state
             for reader in leadership { reader.continuation.yield(state) }
-        }
-        if membershipWatch != nil { tell(membershipWatch?.align(with: engine.configurations) ?? []) }
-        if snapshotWatch != nil {
-            tell(
-                snapshotWatch?.align(isNamed: engine.snapshots.naming == nil, purged: engine.log.base.index) ?? [])
         }
         if !applied.isEmpty { tellApplied(engine.appliedIndex, isHalted: engine.halt != nil, state.role) }
     }
@@ -112,23 +77,9 @@ struct Watchers {
         }
     }
 
-    private mutating func tell(_ events: [MembershipEvent]) {
-        for event in events {
-            for reader in membership.indices { membership[reader].yield(event) }
-        }
-    }
-
-    private mutating func tell(_ events: [SnapshotEvent]) {
-        for event in events {
-            for reader in snapshots.indices { snapshots[reader].yield(event) }
-        }
-    }
-
     /// Ends all streams and waits, because the node stops.
     mutating func finish() {
         for reader in leadership { reader.continuation.finish() }
-        for reader in membership { reader.continuation.finish() }
-        for reader in snapshots { reader.continuation.finish() }
         for wait in applied { wait.completion(.failure(Driver.ended)) }
         self = Watchers()
     }
