@@ -74,7 +74,8 @@ private final class UpgradeBench: @unchecked Sendable {
                 calls % 4 == 0 ? .setPrice(item: "a", price: calls) : .deliver(item: "a", amount: 1)
             let bytes = try Second.Stock.encoded(command)
             cluster.raft(cluster.core.nodes[calls % 3])?.propose(
-                encoded: bytes, indexed: { [unowned self] in ended($0) })
+                encoded: bytes
+            ) { [unowned self] in ended($0) }
             try cluster.run(for: 20_000_000)
         }
     }

@@ -1,59 +1,74 @@
 package import RaftMembership
 package import RaftTracing
 
-// Calls of remote clients, which a daemon passes on. If only the leader may serve a call, another node refuses it and
-// names the leader. The client then goes there itself, or the daemon relays the call (rule W11).
-//
-// Their classes are not generic, because the types that a generic class uses are looked up at run time. That would take
-// longer than the rest of the call.
-extension Raft where Machine == AnyStateMachine {
-    /// Proposes an encoded command of a remote client.
+// Calls of servers, which hold encoded commands and client sessions (D§6.3, rule W4). Each completion runs on the
+// driver's or the state machine's queue, and must not block. `trace` is the trace context of the caller.
+extension Raft {
+    /// Opens a client session. A command that is proposed in a session may be sent repeatedly and is applied only once.
+    ///
+    /// Sessions are part of the replicated state. A session ends when it is closed, when it was not used for
+    /// `RaftOptions.sessionTimeout`, or to make room for another. Only the leader opens sessions.
+    package func openSession(
+        trace: TraceContext? = nil, completion: @escaping @Sendable (Result<OpenedSession, RaftError>) -> Void
+    ) {
+        let request = SessionRequest.open(nonce: driver.environment.random())
+        submit(
+            CallbackProposal<OpenedSession>(payload: [], session: request, trace: trace, isRemote: true) {
+                completion($0.map(\.output))
+            })
+    }
+
+    /// Closes a session and deletes its results. Closing a session twice is not an error.
+    package func closeSession(
+        _ session: SessionID, trace: TraceContext? = nil,
+        completion: @escaping @Sendable (Result<Void, RaftError>) -> Void
+    ) {
+        submit(
+            CallbackProposal<OpenedSession>(payload: [], session: .close(session), trace: trace, isRemote: true) {
+                completion($0.map { _ in })
+            })
+    }
+
+    /// Proposes an encoded command, and calls back with its output and the index at which it was applied.
     /// - Parameters:
     ///   - call: The position of the command in its client session; nil without a session.
-    ///   - trace: The trace context of the caller.
-    ///   - completion: Receives the output of the command, and its index in the log. It runs on the driver's or the
-    ///     machine's queue, and must not block.
-    package func proposeForClient(
-        _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
-        completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
+    ///   - isRemote: Whether a node that does not lead rejects the command, and does not forward it (rule W11).
+    package func propose(
+        encoded payload: [UInt8], as call: SessionCall? = nil, trace: TraceContext? = nil, isRemote: Bool = false,
+        completion: @escaping CallbackProposal<Machine.Output>.Completion
     ) {
-        do {
-            if let call { try check(call) }
+        do throws(RaftError) {
+            if let call, !call.isPossible {
+                throw RaftError(.sessionExpired, "no session has command \(call.serial) after \(call.lowestUnanswered)")
+            }
             submit(
-                ClientProposal(
-                    payload: command, version: try check(command), call: call, trace: trace, completion: completion))
+                CallbackProposal(
+                    payload: payload, version: try check(payload), session: call.map { .call($0) }, trace: trace,
+                    isRemote: isRemote || call != nil, completion: completion))
         } catch {
             completion(.failure(error))
         }
     }
+}
 
-    /// Passes a copy of the machine to `completion`, which runs on the driver's or the machine's queue and must not
-    /// block.
-    /// - Parameter trace: The trace context of the caller.
+// Calls of a daemon's remote clients. They are not generic, because the types that generic code uses are looked up at
+// run time. That would take longer than the rest of the call.
+extension Raft where Machine == AnyStateMachine {
+    /// Proposes an encoded command of a remote client.
+    package func proposeForClient(
+        _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
+        completion: @escaping CallbackProposal<[UInt8]>.Completion
+    ) {
+        propose(encoded: command, as: call, trace: trace, isRemote: true, completion: completion)
+    }
+
+    /// Passes a copy of the state machine to `completion`. Where only the leader may answer, other nodes name it.
     package func readForClient(
         _ guarantee: ReadGuarantee, trace: TraceContext?,
         completion: @escaping @Sendable (Result<AnyStateMachine, RaftError>) -> Void
     ) {
         submit(ClientRead(guarantee.kind, trace: trace, completion: completion))
     }
-}
-
-/// A proposal of a remote client.
-private final class ClientProposal: TypedProposal<[UInt8]>, @unchecked Sendable {
-    // Unchecked as its superclass is: the completion is immutable and Sendable.
-    private let completion: @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
-    override var isForwardable: Bool { false }
-
-    init(
-        payload: [UInt8], version: Int, call: SessionCall?, trace: TraceContext?,
-        completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
-    ) {
-        self.completion = completion
-        super.init(payload: payload, version: version, session: call.map { SessionRequest.call($0) }, trace: trace)
-    }
-
-    override func succeed(_ output: [UInt8], at index: LogIndex) { completion(.success((output, index))) }
-    override func fail(_ error: RaftError) { completion(.failure(error)) }
 }
 
 /// A read of a remote client.

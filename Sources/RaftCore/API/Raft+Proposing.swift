@@ -129,31 +129,6 @@ extension Raft: Replicated {
         }
     }
 
-    // MARK: For servers that hold encoded commands
-
-    /// Proposes an encoded command. The callback runs on the driver's or the machine's queue, and must not block.
-    package func propose(
-        encoded payload: [UInt8], completion: @escaping @Sendable (Result<Machine.Output, RaftError>) -> Void
-    ) {
-        do {
-            submit(CallbackProposal(payload: payload, version: try check(payload), completion: completion))
-        } catch {
-            completion(.failure(error))
-        }
-    }
-
-    /// Proposes an encoded command, and calls back with its output and its index in the log.
-    package func propose(
-        encoded payload: [UInt8],
-        indexed completion: @escaping @Sendable (Result<(output: Machine.Output, index: LogIndex), RaftError>) -> Void
-    ) {
-        do {
-            submit(IndexedProposal(payload: payload, version: try check(payload), completion: completion))
-        } catch {
-            completion(.failure(error))
-        }
-    }
-
     /// Decodes a command on the caller's thread, so that the log never gets one that this node cannot decode (rule C9).
     /// - Returns: The version of the machine that the command needs.
     func check(_ payload: [UInt8]) throws(RaftError) -> Int {

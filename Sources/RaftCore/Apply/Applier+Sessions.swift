@@ -104,7 +104,8 @@ extension MachineApplier {
             proposal?.fail(RaftError(.refused, "entry \(index) orders nothing that is known"))
             return 0
         }
-        (proposal as? SessionProposal)?.succeed(OpenedSession(id: session, limits: state.sessions.limits))
+        let opened = OpenedSession(id: session, limits: state.sessions.limits)
+        (proposal as? TypedProposal<OpenedSession>)?.succeed(opened, at: index)
         return expired
     }
 

@@ -15,20 +15,24 @@ package class Proposal: @unchecked Sendable {
     package let session: SessionRequest?
     /// The trace that the proposal belongs to; nil if it is not traced.
     package let trace: TraceContext?
+    /// Whether a remote client proposes the command. Such a client goes to the leader itself, or the daemon relays its
+    /// request (rule W11).
+    let isRemote: Bool
     /// Whether the proposal has a fence or a session.
     var isSpecial: Bool { fence != nil || session != nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).
-    var isForwardable: Bool { !isSpecial }
+    var isForwardable: Bool { !isSpecial && !isRemote }
 
     package init(
         payload: [UInt8], version: Int = 1, fence: Term? = nil, session: SessionRequest? = nil,
-        trace: TraceContext? = nil
+        trace: TraceContext? = nil, isRemote: Bool = false
     ) {
         self.payload = payload
         self.version = version
         self.fence = fence
         self.session = session
         self.trace = trace
+        self.isRemote = isRemote
     }
 
     /// Ends the call with an error.
@@ -43,9 +47,9 @@ extension Proposal: ProposedEntry {
 /// A proposal that ends with the machine's output.
 package class TypedProposal<Output: Sendable>: Proposal, @unchecked Sendable {
     // Unchecked as its superclass is: it holds nothing of its own.
-    package func succeed(_ output: Output) { preconditionFailure("implemented by its kinds") }
-    /// Ends the call with an output, and the index of the command in the log. Default: ignores the index.
-    package func succeed(_ output: Output, at index: LogIndex) { succeed(output) }
+
+    /// Ends the call with an output, and the index of the command in the log.
+    package func succeed(_ output: Output, at index: LogIndex) { preconditionFailure("implemented by its kinds") }
 }
 
 /// A proposal that resumes a task.
@@ -66,43 +70,27 @@ package final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unch
         super.init(payload: payload, version: version, fence: fence, trace: trace)
     }
 
-    package override func succeed(_ output: Output) { continuation.resume(returning: output) }
+    package override func succeed(_ output: Output, at index: LogIndex) { continuation.resume(returning: output) }
     package override func fail(_ error: RaftError) { continuation.resume(throwing: error) }
 }
 
-/// A proposal that calls a closure, on the queue where the outcome became known.
+/// A proposal that calls a closure with the output and the log index of its command, on the queue where they became
+/// known.
 package final class CallbackProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
     // Unchecked as its superclass is: the completion is immutable and Sendable.
-    private let completion: @Sendable (Result<Output, RaftError>) -> Void
+    package typealias Completion = @Sendable (Result<(output: Output, index: LogIndex), RaftError>) -> Void
+    private let completion: Completion
 
     package init(
-        payload: [UInt8], version: Int = 1, completion: @escaping @Sendable (Result<Output, RaftError>) -> Void
+        payload: [UInt8], version: Int = 1, fence: Term? = nil, session: SessionRequest? = nil,
+        trace: TraceContext? = nil, isRemote: Bool = false, completion: @escaping Completion
     ) {
         self.completion = completion
-        super.init(payload: payload, version: version)
+        super.init(payload: payload, version: version, fence: fence, session: session, trace: trace, isRemote: isRemote)
     }
 
-    package override func succeed(_ output: Output) { completion(.success(output)) }
-    package override func fail(_ error: RaftError) { completion(.failure(error)) }
-}
-
-/// A variant of `CallbackProposal` that also passes the command's log index.
-package final class IndexedProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
-    // Unchecked as its superclass is: all properties are immutable and Sendable.
-    private let completion: @Sendable (Result<(output: Output, index: LogIndex), RaftError>) -> Void
-    private let mayForward: Bool
-    override var isForwardable: Bool { mayForward && super.isForwardable }
-
-    package init(
-        payload: [UInt8], version: Int = 1, session: SessionRequest? = nil, trace: TraceContext? = nil,
-        mayForward: Bool = true,
-        completion: @escaping @Sendable (Result<(output: Output, index: LogIndex), RaftError>) -> Void
-    ) {
-        self.completion = completion
-        self.mayForward = mayForward
-        super.init(payload: payload, version: version, session: session, trace: trace)
-    }
-
+    // The outputs of a daemon are bytes. Looking up the type of the result would take longer than the rest of the call.
+    @_specialize(where Output == [UInt8])
     package override func succeed(_ output: Output, at index: LogIndex) { completion(.success((output, index))) }
     package override func fail(_ error: RaftError) { completion(.failure(error)) }
 }
@@ -136,7 +124,7 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
         super.init(payload: payload, version: version, fence: fence, trace: trace)
     }
 
-    package override func succeed(_ output: Output) {
+    package override func succeed(_ output: Output, at index: LogIndex) {
         outcome = .success(output)
         group.endOne()
     }

@@ -1,5 +1,5 @@
 import RaftMembership
-package import RaftTracing
+import RaftTracing
 
 /// The session part of a proposal. Only the driver knows the leader's time, so it creates the entry.
 package enum SessionRequest: Hashable, Sendable {
@@ -22,23 +22,6 @@ package enum SessionRequest: Hashable, Sendable {
                 payload: SessionCommand.close(session).encode())
         }
     }
-}
-
-/// Opens or closes a session.
-package final class SessionProposal: Proposal, @unchecked Sendable {
-    // Unchecked like its superclass. The only stored property is an immutable completion.
-    private let completion: @Sendable (Result<OpenedSession, RaftError>) -> Void
-
-    package init(
-        _ request: SessionRequest, trace: TraceContext? = nil,
-        completion: @escaping @Sendable (Result<OpenedSession, RaftError>) -> Void
-    ) {
-        self.completion = completion
-        super.init(payload: [], session: request, trace: trace)
-    }
-
-    func succeed(_ session: OpenedSession) { completion(.success(session)) }
-    package override func fail(_ error: RaftError) { completion(.failure(error)) }
 }
 
 extension Driver {

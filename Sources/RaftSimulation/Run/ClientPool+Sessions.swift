@@ -77,7 +77,7 @@ extension ClientPool {
         calls.append(call)
         clients[client].waitsFor = number
         guard let sessionCall = call.session else { return }
-        raft.propose(encoded: pending.payload, as: sessionCall, indexed: { [unowned self] in proposed(number, $0) })
+        raft.propose(encoded: pending.payload, as: sessionCall) { [unowned self] in proposed(number, $0) }
     }
 
     private func opened(_ number: Int, _ result: Result<OpenedSession, RaftError>) {

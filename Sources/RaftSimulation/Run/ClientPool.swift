@@ -104,7 +104,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         if begin(operation, payload: payload, for: client, on: process, raft) { return }
         let number = begin(operation, of: client, at: process)
         calls[number].payload = payload
-        raft.propose(encoded: payload, indexed: { [unowned self] in proposed(number, $0) })
+        raft.propose(encoded: payload) { [unowned self] in proposed(number, $0) }
         wait(for: number)
     }
 

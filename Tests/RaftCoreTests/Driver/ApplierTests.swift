@@ -46,7 +46,8 @@ struct ApplierTests {
     private func waiters(from index: LogIndex, term: Term = 1, count: Int) -> WaiterQueue {
         var waiters = WaiterQueue()
         waiters.append(
-            (0..<count).map { _ in CallbackProposal<Int>(payload: []) { [outputs] in outputs.append($0) } },
+            (0..<count).map { _ in CallbackProposal<Int>(payload: []) { [outputs] in outputs.append($0.map(\.output)) }
+            },
             from: index, term: term)
         return waiters
     }

@@ -130,7 +130,7 @@ final class DriverBench {
 
     func propose(_ commands: UInt8..., mayForward: Bool = true) {
         for command in commands {
-            let proposal = IndexedProposal<Int>(payload: [command], mayForward: mayForward) { [proposals] result in
+            let proposal = CallbackProposal<Int>(payload: [command], isRemote: !mayForward) { [proposals] result in
                 proposals.append(result.map { $0.output })
             }
             driver.wake(driver.mailbox.post(proposal: proposal))

@@ -35,7 +35,7 @@ struct DriverSpanTests {
     }
 
     private func propose(_ number: UInt64) {
-        let proposal = IndexedProposal<Int>(payload: [1], trace: trace(number)) { _ in }
+        let proposal = CallbackProposal<Int>(payload: [1], trace: trace(number)) { _ in }
         bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
     }
 

@@ -161,7 +161,7 @@ struct DriverTests {
         let waiters = [1, 2].map { index in
             Waiter(
                 id: LogID(term: Term(index), index: LogIndex(index)),
-                proposal: CallbackProposal<Int>(payload: [1]) { outcomes.append($0) })
+                proposal: CallbackProposal<Int>(payload: [1]) { outcomes.append($0.map(\.output)) })
         }
         applier.submit(.apply(through: 2, entries: [entries], waiters: WaiterQueue(waiters)))
         applier.run()
@@ -256,7 +256,7 @@ struct DriverTests {
         bench.lead()
         let last = bench.engine.log.last
         let proposal = CallbackProposal<Int>(payload: [1], version: 2) { [proposals = bench.proposals] in
-            proposals.append($0)
+            proposals.append($0.map(\.output))
         }
         bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
         bench.settle()
@@ -283,7 +283,9 @@ struct DriverTests {
         let bench = try DriverBench()
         bench.lead()
         bench.propose(1)
-        let empty = CallbackProposal<Int>(payload: []) { [proposals = bench.proposals] in proposals.append($0) }
+        let empty = CallbackProposal<Int>(payload: []) { [proposals = bench.proposals] in
+            proposals.append($0.map(\.output))
+        }
         bench.driver.wake(bench.driver.mailbox.post(proposal: empty))
         bench.propose(2)
         bench.settle()

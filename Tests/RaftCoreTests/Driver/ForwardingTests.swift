@@ -214,7 +214,7 @@ struct ForwardingTests {
         options.maximumUncommittedBytes = 500
         let bench = try Self.follower(options: options)
         for size in [1, 1000, 1] {
-            let proposal = IndexedProposal<Int>(payload: Array(repeating: 7, count: size), mayForward: true) {
+            let proposal = CallbackProposal<Int>(payload: Array(repeating: 7, count: size)) {
                 [outcomes = bench.proposals] result in outcomes.append(result.map { $0.output })
             }
             bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))

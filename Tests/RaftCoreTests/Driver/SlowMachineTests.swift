@@ -37,7 +37,8 @@ struct SlowMachineTests {
         }
         let outputs = DriverBench.Outcomes<Int>()
         let last = Waiter(
-            id: LogID(term: 1, index: 100), proposal: CallbackProposal<Int>(payload: []) { outputs.append($0) })
+            id: LogID(term: 1, index: 100),
+            proposal: CallbackProposal<Int>(payload: []) { outputs.append($0.map(\.output)) })
         applier.submit(.apply(through: 100, entries: [builder.finish()], waiters: WaiterQueue([last])))
         applier.run()
         let machines = DriverBench.Outcomes<Slow>()

@@ -105,7 +105,7 @@
             let bench = try DriverBench(options: options)
             bench.lead()
             let proposal = CallbackProposal<Int>(payload: [1], version: 2) { [proposals = bench.proposals] in
-                proposals.append($0)
+                proposals.append($0.map(\.output))
             }
             bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
             bench.settle()
@@ -197,7 +197,8 @@
                 storage: CountingStorage(), group: .first, options: EngineOptions(options),
                 report: { _ in })
             let waiter = Waiter(
-                id: LogID(term: 1, index: 1), proposal: CallbackProposal<Int>(payload: [1]) { outcomes.append($0) })
+                id: LogID(term: 1, index: 1),
+                proposal: CallbackProposal<Int>(payload: [1]) { outcomes.append($0.map(\.output)) })
             applier.submit(.apply(through: 1, entries: [LogTests.batch([2])], waiters: WaiterQueue([waiter])))
             applier.run()
             return outcomes.values.isEmpty && outcomes.errors.count == 1

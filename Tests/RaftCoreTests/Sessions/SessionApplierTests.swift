@@ -62,7 +62,9 @@ final class SessionBench<Machine: StateMachine> {
     func openWaiting(_ limits: SessionLimits, at time: UInt64) -> Result<OpenedSession, RaftError>? {
         _ = open(at: time, limits)
         let outcomes = DriverBench.Outcomes<OpenedSession>()
-        let proposal = SessionProposal(.open(nonce: 7)) { outcomes.append($0) }
+        let proposal = CallbackProposal<OpenedSession>(payload: [], session: .open(nonce: 7)) {
+            outcomes.append($0.map(\.output))
+        }
         apply([Waiter(id: LogID(term: 1, index: LogIndex(UInt64(log.count))), proposal: proposal)])
         return outcomes.results.first
     }
@@ -75,7 +77,7 @@ final class SessionBench<Machine: StateMachine> {
         let outcomes = DriverBench.Outcomes<(output: Machine.Output, index: LogIndex)>()
         let waiter = Waiter(
             id: LogID(term: 1, index: LogIndex(UInt64(log.count))),
-            proposal: IndexedProposal<Machine.Output>(payload: []) { outcomes.append($0) })
+            proposal: CallbackProposal<Machine.Output>(payload: []) { outcomes.append($0) })
         apply([waiter])
         return outcomes.results.first
     }
@@ -224,7 +226,7 @@ struct SessionApplierTests {
         let behind = SessionBench(Adder())
         let outcomes = DriverBench.Outcomes<Int>()
         for _ in 0..<3 {
-            let proposal = CallbackProposal<Int>(payload: []) { outcomes.append($0) }
+            let proposal = CallbackProposal<Int>(payload: []) { outcomes.append($0.map(\.output)) }
             #expect(behind.forwarded.add(proposal, of: run, until: .distantFuture, EngineOptions()))
         }
         try behind.install(ahead.view(), log: ahead.log)

@@ -118,7 +118,7 @@ final class SimulatedScenarioClients: @unchecked Sendable {
             guard let command = try? ScenarioMachine.encoded(call.operation) else {
                 preconditionFailure("an operation of a scenario can be encoded")
             }
-            raft.propose(encoded: command) { [unowned self] in answered(number, attempt: attempt, $0) }
+            raft.propose(encoded: command) { [unowned self] in answered(number, attempt: attempt, $0.map(\.output)) }
         }
     }
 
