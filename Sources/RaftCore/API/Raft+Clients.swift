@@ -1,4 +1,4 @@
-package import RaftMembership
+import RaftMembership
 package import RaftTracing
 
 // Calls of servers, which hold encoded commands and client sessions (D§6.3, rule W4). Each completion runs on the

@@ -31,25 +31,15 @@ extension Raft {
 
     /// Callback variant of ``change(_:ifMembershipIs:)``. The callback runs on the driver's queue and must not block.
     /// - Parameter trace: The trace context of the caller.
+    /// - Returns: A function that cancels the change, unless an entry was already appended for it. May be called from
+    ///   any thread.
+    @discardableResult
     package func change(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil, trace: TraceContext? = nil,
         completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
-    ) {
-        post(.change(ChangeRequest(changes, expected: expected), trace, completion)) { completion(.failure($0)) }
-    }
-
-    /// Starts a change for a caller that may disappear before its end.
-    /// - Returns: A function that cancels the change, unless an entry was already appended for it. May be called from
-    ///   any thread.
-    package func changeUntilGivenUp(
-        _ changes: [MembershipChange], ifMembershipIs expected: LogID?, trace: TraceContext?,
-        completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
     ) -> @Sendable () -> Void {
-        let token = driver.environment.random() | 1
-        post(.change(ChangeRequest(changes, expected: expected, token: token), trace, completion)) {
-            completion(.failure($0))
-        }
-        return { [driver] in driver.post(.changeGivenUp(token: token)) }
+        let id = driver.submit(.change(ChangeRequest(changes, expected: expected), trace: trace, completion))
+        return { [driver] in driver.post(.input(.callGivenUp(id))) }
     }
 
     // MARK: Leadership
@@ -73,7 +63,7 @@ extension Raft {
     package func transferLeadership(
         to target: NodeID? = nil, completion: @escaping @Sendable (Result<NodeID, RaftError>) -> Void
     ) {
-        post(.transfer(to: target, givesUp: false, completion)) { completion(.failure($0)) }
+        driver.submit(.transfer(to: target, givesUp: false, completion))
     }
 
     /// Tells the cluster that this node will shut down soon, so that no leader hands over to it (rule T3).
@@ -90,9 +80,7 @@ extension Raft {
     @discardableResult
     public func stepDown() async throws(RaftError) -> NodeID {
         try await withCheckedContinuation { continuation in
-            post(.transfer(to: nil, givesUp: true, { continuation.resume(returning: $0) })) {
-                continuation.resume(returning: .failure($0))
-            }
+            driver.submit(.transfer(to: nil, givesUp: true) { continuation.resume(returning: $0) })
         }.get()
     }
 }

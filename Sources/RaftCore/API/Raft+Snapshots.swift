@@ -37,7 +37,7 @@ extension Raft {
         compacting: Bool = false,
         completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
     ) {
-        post(.snapshotCall(compacts: compacting, completion)) { completion(.failure($0)) }
+        driver.submit(.snapshot(compacts: compacting, completion))
     }
 
     /// Opens the body of a snapshot that this node has, for a backup.

@@ -152,15 +152,15 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// - Throws: `RaftError` of code `formation`, with one line that names the node that prevents it.
     @discardableResult
     public func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID {
-        let id = driver.environment.random()
+        let id = CallID(rawValue: driver.mailbox.makeID())
         return try await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                bootstrap(members.mapValues { [$0] }, as: id) { continuation.resume(returning: $0) }
+                driver.submit(.bootstrap(members.mapValues { [$0] }) { continuation.resume(returning: $0) }, as: id)
                 // The handler of a task that was cancelled before has run already.
-                if Task.isCancelled { driver.post(.cancelBootstrap(id)) }
+                if Task.isCancelled { driver.post(.input(.callGivenUp(id))) }
             }
         } onCancel: {
-            driver.post(.cancelBootstrap(id))
+            driver.post(.input(.callGivenUp(id)))
         }.get()
     }
 
@@ -169,15 +169,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package func bootstrap(
         _ members: [NodeID: [String]], completion: @escaping @Sendable (Result<ClusterID, RaftError>) -> Void
     ) {
-        bootstrap(members, as: driver.environment.random(), completion: completion)
-    }
-
-    private func bootstrap(
-        _ members: [NodeID: [String]], as id: UInt64,
-        completion: @escaping @Sendable (Result<ClusterID, RaftError>) -> Void
-    ) {
-        let named = members.map { FormationMember(id: $0.key, addresses: $0.value) }.sorted { $0.id < $1.id }
-        post(.bootstrap(id, named, completion)) { completion(.failure($0)) }
+        driver.submit(.bootstrap(members, completion))
     }
 
     /// Names more addresses at which this node looks for members that it cannot reach at their recorded addresses. The

@@ -10,12 +10,6 @@ struct PendingCalls {
     var reads: [UInt64: MachineRead] = [:]
     /// The number of the last read.
     var lastRead: UInt64 = 0
-    /// Calls to form a cluster.
-    var bootstraps: [UInt64: @Sendable (Result<ClusterID, RaftError>) -> Void] = [:]
-    /// The call to form a cluster that the engine is processing. If the engine refuses only this call, the others
-    /// continue.
-    var currentBootstrap: UInt64?
-    var changes = WaitingCalls<LoggedMembership>()
-    var transfers = WaitingCalls<NodeID>()
-    var snapshots = WaitingCalls<(snapshot: Snapshot, purged: LogIndex)>()
+    /// All other calls, in the order of their arrival.
+    var administration: [(id: CallID, call: AdminCall)] = []
 }

@@ -125,13 +125,13 @@ extension Driver {
                 .memberMoved, "node \(id) is found at \(address) and not where it is recorded: this is corrected",
                 fields: [.peer(id.rawValue), .address(address)])
         }
-        var request = ChangeRequest(
-            moved.map { .setAddresses($0.id, [$0.address]) }, expected: engine.effective.id)
-        request.tried = moved.map(\.id)
         // If the change fails, the next check finds these addresses again. Addresses found in the meantime are recorded
         // afterwards.
-        change(request, trace: nil, { [handle] _ in handle.post(.addressesRecorded) })
+        let request = ChangeRequest(moved.map { .setAddresses($0.id, [$0.address]) }, expected: engine.effective.id)
+        step(.changeRequested(Self.addressRepair, request))
     }
+
+    static let addressRepair = CallID(rawValue: 0)
 
     // MARK: Changes by operators
 
@@ -139,34 +139,30 @@ extension Driver {
     /// unnoticed while existing connections still work.
     /// - Returns: false if no address can be tried; the caller then makes the change. Otherwise the change continues or
     ///   fails after the attempt.
-    func tryAddresses(
-        of request: ChangeRequest, trace: TraceContext?,
-        _ completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
-    ) -> Bool {
-        guard failure == nil, engine.role == .leader, request.refusal(inEffect: engine.effective.id) == nil,
-            let (id, addresses) = Membership.addressChanges(in: request.changes).first(where: { move in
-                !request.tried.contains(move.id) && engine.membership.slot(of: move.id) != nil
-            })
-        else { return false }
-        return transport.findNode(id, at: addresses[...]) { [handle] result in
-            switch result {
-            case .success:
-                var request = request
-                request.tried.append(id)
-                if !handle.post(.change(request, trace, completion)) { completion(.failure(Driver.ended)) }
-            case .failure(let error):
-                completion(
-                    .failure(
-                        RaftError(
-                            .changeRefused,
-                            "node \(id) cannot be reached at the new address: \(error); start it there first")))
-            }
+    func testAddresses(of request: ChangeRequest, for call: CallID) -> Bool {
+        guard engine.role == .leader, request.refusal(inEffect: engine.effective.id) == nil else { return false }
+        let moves = Membership.addressChanges(in: request.changes).filter { engine.membership.slot(of: $0.id) != nil }
+        return transport.findNodes(moves[...]) { [handle] failure in
+            handle.post(failure.map { .callFailed(call, $0) } ?? .input(.changeRequested(call, request)))
         }
     }
-
 }
 
 extension Transport {
+    /// Looks for each node at its addresses. `completion` gets the reason why one was not found; nil if all were.
+    /// - Returns: false if there is no node, or this transport cannot identify nodes; `completion` is then not called.
+    fileprivate func findNodes(
+        _ nodes: ArraySlice<(id: NodeID, addresses: [String])>, completion: @escaping @Sendable (String?) -> Void
+    ) -> Bool {
+        guard let (id, addresses) = nodes.first else { return false }
+        return findNode(id, at: addresses[...]) { [weak self] result in
+            if case .failure(let error) = result {
+                return completion("node \(id) cannot be reached at the new address: \(error); start it there first")
+            }
+            if self?.findNodes(nodes.dropFirst(), completion: completion) != true { completion(nil) }
+        }
+    }
+
     /// Looks for node `id` at one address after the other. `completion` gets the first address at which the node
     /// answers, or an error if it answers at none of them.
     /// - Returns: false if this transport cannot identify nodes; `completion` is then not called.

@@ -23,7 +23,6 @@ extension Driver {
             receiveSnapshot(snapshot, at: offset, bytes)
         case .dropReceived: snapshotWork.carrier?.submit(.drop)
         case .restore(let snapshot): restore(snapshot)
-        case .snapshotEnded(let id, let outcome): snapshotEnded(id, outcome)
         case .apply(let index):
             observers.committed(through: index, count: max(0, index - machine.dueThrough), at: now)
             machine.dueThrough = max(machine.dueThrough, index)
@@ -65,9 +64,7 @@ extension Driver {
             observers.tally.roundTrip(nanoseconds, to: peer)
             observers.slowness.answered(by: peer, after: nanoseconds)
         case .identityChanged: transport.updateIdentity(identity)
-        case .formation(let progress): formationProgressed(progress)
-        case .changeEnded(let id, let outcome): changeEnded(id, outcome)
-        case .transferEnded(let id, let outcome): transferEnded(id, outcome)
+        case .callEnded(let id, let outcome): callEnded(id, outcome)
         case .fence(let reason): fail(reason, as: .nodeFenced)
         case .trace(let event):
             observers.tally.note(event)

@@ -30,7 +30,9 @@ extension Driver {
         case .machine(.sessionsExpired(let count, let index)): sessionsExpired(count, at: index)
         case .machine(.failed(let reason, let kind)): fail(reason, as: kind)
         case .snapshot(let report): take(report)
-        case .snapshotCall(let compacts, let completion): orderSnapshot(compacts: compacts, completion)
+        case .input(let input): step(input)
+        case .call(let id, let call): begin(call, as: id)
+        case .callFailed(let id, let reason): callEnded(id, .failed(reason))
         case .refusedAsAmnesiac(let peer, let reason): greetingAnswered(by: peer, objection: reason)
         case .connected(let member, let addresses):
             directory.clientAddresses[member.id] = addresses
@@ -54,28 +56,6 @@ extension Driver {
         case .futureMessage(let id, let term, let reason): step(.futureMessage(id, term, reason))
         case .alarm: alarmRang()
         case .started: step(.started)
-        case .bootstrap(let id, let members, let completion):
-            if directory.configured.isEmpty {
-                let addresses = members.map { ($0.id, $0.addresses) }
-                setMemberAddresses(Dictionary(addresses, uniquingKeysWith: { first, _ in first }))
-            }
-            guard calls.bootstraps.count < 64 else {
-                completion(.failure(RaftError(.overloaded, "too many calls to form the cluster wait already")))
-                return
-            }
-            calls.bootstraps[id] = completion
-            execute()
-            calls.currentBootstrap = id
-            step(.bootstrapRequested(members))
-            execute()
-            calls.currentBootstrap = nil
-        case .cancelBootstrap(let id):
-            calls.bootstraps.removeValue(forKey: id)?(
-                .failure(RaftError(.unknown, "the call to form the cluster was cancelled: it may be formed yet")))
-        case .change(let request, let trace, let completion):
-            if !tryAddresses(of: request, trace: trace, completion) { change(request, trace: trace, completion) }
-        case .changeGivenUp(let token): step(.changeGivenUp(token: token))
-        case .transfer(let target, let givesUp, let completion): transfer(to: target, givesUp: givesUp, completion)
         case .status(let completion): completion(metrics(now))
         case .statistics(let completion): completion(statistics(now))
         case .subscribe(let continuation, let id):

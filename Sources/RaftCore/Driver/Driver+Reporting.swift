@@ -84,26 +84,10 @@ extension Driver {
 
     /// The lengths of the queues of waiting calls. Each queue is bounded.
     package var depths: (waiters: Int, reads: Int, machine: Int, bootstraps: Int) {
-        (pendingProposals, calls.reads.count, machine.applier.queuedCount, calls.bootstraps.count)
-    }
-
-    // MARK: Formation
-
-    func formationProgressed(_ progress: FormationProgress) {
-        switch progress {
-        case .waiting: break
-        case .formed(let cluster): endBootstraps(.success(cluster))
-        case .refusedCall(let reason):
-            guard let id = calls.currentBootstrap else { return }
-            calls.bootstraps.removeValue(forKey: id)?(.failure(RaftError(.formation, reason)))
-        case .refused(let reason): endBootstraps(.failure(RaftError(.formation, reason)))
-        }
-    }
-
-    func endBootstraps(_ result: Result<ClusterID, RaftError>) {
-        let waiting = calls.bootstraps
-        calls.bootstraps = [:]
-        for (_, completion) in waiting.sorted(by: { $0.key < $1.key }) { completion(result) }
+        (
+            pendingProposals, calls.reads.count, machine.applier.queuedCount,
+            calls.administration.count { $0.call.code == .formation }
+        )
     }
 
     // MARK: Metrics

@@ -1,48 +1,8 @@
-package import RaftMembership
+import RaftMembership
 import RaftTracing
 
 // Passes the engine's snapshot requests to other queues, and the results back to the engine.
 extension Driver {
-    /// Requests a snapshot, and a compaction of the log if `compacts` is true. Any thread may call this; `completion`
-    /// runs on the driver's queue.
-    package func requestSnapshot(
-        compacts: Bool,
-        _ completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
-    ) {
-        post(.snapshotCall(compacts: compacts, completion))
-    }
-
-    func orderSnapshot(
-        compacts: Bool,
-        _ completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
-    ) {
-        if let failure {
-            completion(.failure(failureForCalls(failure)))
-            return
-        }
-        guard let id = calls.snapshots.add(completion) else {
-            completion(.failure(Self.overloaded))
-            return
-        }
-        // The caller relies on the snapshot that it gets, and a file may have been harmed since it was written.
-        if let current = engine.currentSnapshot, storage.log.place != nil, let builder = snapshotWork.builder {
-            return builder.verify(current, then: .verified(id, compacts: compacts))
-        }
-        step(.snapshotRequested(id, compacts: compacts))
-    }
-
-    func snapshotEnded(_ id: CallID, _ outcome: SnapshotOutcome) {
-        guard let completion = calls.snapshots.take(id) else { return }
-        switch outcome {
-        case .done(let snapshot, let purged): completion(.success((snapshot, purged)))
-        case .failed(let reason): completion(.failure(RaftError(.snapshotFailed, reason)))
-        }
-    }
-
-    func endSnapshotCalls(_ error: RaftError) {
-        for completion in calls.snapshots.takeAll() { completion(.failure(error)) }
-    }
-
     func takeSnapshot(_ order: UInt64, _ snapshot: Snapshot) {
         spans?.snapshotBegan(order, snapshot)
         guard let builder = snapshotWork.builder else {
@@ -106,7 +66,7 @@ extension Driver {
             observers.tally.snapshots.sentBytes &+= UInt64(bytes.count)
             step(.snapshotRead(bytes, offset: offset, for: peer, stream: stream))
         case .damaged(let id, let error): step(.snapshotDamaged(id, "\(error)"))
-        case .verified(let id, let compacts): step(.snapshotRequested(id, compacts: compacts))
+        case .verified(let input): step(input)
         case .received(let id, let written, let isWhole):
             step(.snapshotReceived(id, written: written, isWhole: isWhole))
         case .notReceived(let id, let error):

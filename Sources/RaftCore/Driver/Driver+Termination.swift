@@ -58,10 +58,7 @@ extension Driver {
     /// Answers a call that arrived after the node had stopped.
     func refuse(_ mail: Mail, _ error: RaftError) {
         switch mail {
-        case .bootstrap(_, _, let completion): completion(.failure(error))
-        case .change(_, _, let completion): completion(.failure(error))
-        case .transfer(_, _, let completion): completion(.failure(error))
-        case .snapshotCall(_, let completion): completion(.failure(error))
+        case .call(_, let call): call.completion(.failure(error))
         case .status(let completion): completion(metrics(environment.now()))
         case .statistics(let completion): completion(statistics(environment.now()))
         case .subscribe(let continuation, _): continuation.finish()
@@ -79,10 +76,9 @@ extension Driver {
         observers.tally.reads.failed &+= UInt64(waiting.count)
         calls.reads = [:]
         for (_, read) in waiting { read.fail(rejected) }
-        endBootstraps(.failure(rejected))
         spans?.endAll(rejected.message)
-        endAdministration(unknown)
-        endSnapshotCalls(rejected)
+        for (_, call) in calls.administration { call.completion(.failure(call.outlivesNode ? unknown : rejected)) }
+        calls.administration = []
     }
 
     static let ended = RaftError(.stopped, "the node is shutting down")

@@ -96,10 +96,9 @@ extension Driver {
                 "node \(own) came up as incarnation \(former), and node \(peer.id) knows a higher one of its id: it "
                     + "goes on as incarnation \(engine.member.incarnation)",
                 fields: [.peer(peer.id.rawValue)])
-        case .changeEnded(.changed): break
-        case .changeEnded(.refused(let reason)), .changeEnded(.unknown(let reason)):
+        case .changeEnded(.failed(let reason)), .changeEnded(.unknown(let reason)):
             tracer.warning(.changeFailed, "a change of membership failed: \(reason)", fields: [.reason(reason)])
-        case .changeEnded(.rejected): break
+        case .changeEnded: break
         case .transferStarted(let target, let reason):
             tracer.notice(
                 .transferStarted,
@@ -110,7 +109,7 @@ extension Driver {
                 .transferEnded, "leadership was handed to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
         case .transferEnded(.failed(let reason)):
             tracer.warning(.transferFailed, "leadership was not handed over: \(reason)", fields: [.reason(reason)])
-        case .transferEnded(.rejected): break
+        case .transferEnded: break
         case .removed(let id):
             tracer.notice(
                 .nodeRemoved, "node \(own) was removed from the cluster by the configuration in entry \(id)",

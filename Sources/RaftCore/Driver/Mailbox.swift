@@ -7,8 +7,9 @@ enum Mail: Sendable {
     case storage(StorageReport)
     case machine(ApplyReport)
     case snapshot(SnapshotReport)
-    case snapshotCall(
-        compacts: Bool, @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void)
+    case input(Input)
+    case call(CallID, AdminCall)
+    case callFailed(CallID, String)
     case connected(Member, clientAddresses: [String])
     case reached(Member, Versions)
     case disconnected(NodeID)
@@ -23,11 +24,6 @@ enum Mail: Sendable {
     case refusedAsAmnesiac(NodeID, String)
     case alarm
     case started
-    case bootstrap(UInt64, [FormationMember], @Sendable (Result<ClusterID, RaftError>) -> Void)
-    case cancelBootstrap(UInt64)
-    case change(ChangeRequest, TraceContext?, @Sendable (Result<LoggedMembership, RaftError>) -> Void)
-    case changeGivenUp(token: UInt64)
-    case transfer(to: NodeID?, givesUp: Bool, @Sendable (Result<NodeID, RaftError>) -> Void)
     case status(@Sendable (RaftStatus) -> Void)
     case statistics(@Sendable (RaftMetrics) -> Void)
     case subscribe(AsyncStream<RaftStatus>.Continuation, UInt64)
@@ -62,6 +58,7 @@ final class Mailbox: Sendable {
     }
 
     private let state = Mutex(State())
+    private let lastID = Atomic<UInt64>(0)
     private let maximumCalls: Int
     private let maximumEnvelopes: Int
 
@@ -75,6 +72,9 @@ final class Mailbox: Sendable {
 
     /// The number of messages that were dropped because the mailbox was full.
     var droppedMessages: UInt64 { state.withLock { $0.droppedMessages } }
+
+    /// Returns a new identifier for a call or a subscriber, from 1 on.
+    func makeID() -> UInt64 { lastID.add(1, ordering: .relaxed).newValue }
 
     enum Posting {
         /// The driver is idle: schedule it.

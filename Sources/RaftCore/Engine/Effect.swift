@@ -22,7 +22,6 @@ package enum Effect: Sendable {
     /// Replace the state machine's state with this snapshot, before any effect that is ordered later. Answered with
     /// `Input.applied`.
     indirect case restore(Snapshot)
-    indirect case snapshotEnded(CallID, SnapshotOutcome)
     /// Apply the entries up to this index to the state machine. Answered with `Input.applied`.
     case apply(through: LogIndex)
     /// The first `count` commands proposed in this step were appended in this term, starting at index `first`.
@@ -42,10 +41,8 @@ package enum Effect: Sendable {
     case roundTrip(NodeID, nanoseconds: UInt64)
     /// The node joined a cluster, and this is durable.
     case identityChanged
-    /// The call to form a cluster made progress or ended.
-    case formation(FormationProgress)
-    indirect case changeEnded(CallID, ChangeOutcome)
-    indirect case transferEnded(CallID, TransferOutcome)
+    /// End this call. Each call ends exactly once.
+    indirect case callEnded(CallID, CallOutcome)
     /// The node must stop taking part in the cluster. The text gives the reason.
     case fence(String)
     indirect case trace(EngineEvent)
@@ -73,14 +70,20 @@ package enum Rejection: Hashable, Sendable {
     case tooStale(age: UInt64?)
 }
 
-package enum FormationProgress: Hashable, Sendable {
-    /// These nodes have not answered yet.
-    case waiting(for: [NodeID])
-    /// This call asks for something impossible, but another call may succeed. The text gives the reason.
-    case refusedCall(String)
-    /// No cluster can be formed with these members. The text gives the reason.
-    case refused(String)
+/// The end of a call to form a cluster, to change the membership, to hand over leadership, or to take a snapshot.
+package enum CallOutcome: Hashable, Sendable {
     case formed(ClusterID)
+    /// The requested configuration is committed.
+    case changed(LoggedMembership)
+    case transferred(to: Member)
+    /// The snapshot is durable, and the log is purged up to and including the index `purged`.
+    case snapshotTaken(Snapshot, purged: LogIndex)
+    /// The call has failed, for this reason. Nothing was appended for it.
+    case failed(String)
+    /// This node cannot serve the call, for example because it does not lead.
+    case rejected(Rejection)
+    /// The call may still take effect. The text says how.
+    case unknown(String)
 }
 
 /// The effects of one or more steps, in one list for each kind, so that the driver can use them without copying.
@@ -140,9 +143,9 @@ package enum EngineEvent: Hashable, Sendable {
     case memberReturned(Member)
     case outdatedIncarnationMet(Member, highest: Incarnation)
     case incarnationRaised(from: Incarnation, toldBy: Member)
-    case changeEnded(ChangeOutcome)
+    case changeEnded(CallOutcome)
     case transferStarted(Member, reason: String? = nil)
-    case transferEnded(TransferOutcome)
+    case transferEnded(CallOutcome)
     case removed(by: LogID)
     case snapshotTaken(SnapshotID, purged: LogIndex)
     case snapshotFailed(String)

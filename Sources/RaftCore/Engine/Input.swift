@@ -13,6 +13,12 @@ package struct ReadID: RawRepresentable, Hashable, Sendable {
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 }
 
+/// The identifier of a call that waits for the engine, such as a membership change or a handover.
+package struct CallID: RawRepresentable, Hashable, Sendable {
+    package var rawValue: UInt64
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
+}
+
 /// A node named in a call to form a cluster (rule M9).
 package struct FormationMember: Hashable, Sendable {
     package var id: NodeID
@@ -63,10 +69,10 @@ package enum Input: Sendable {
     case snapshotRequested(CallID, compacts: Bool)
     case readRequested(ReadID, ReadKind = .linearizable)
     /// A call asks to form a cluster of exactly these members (rule M9).
-    case bootstrapRequested([FormationMember])
+    case bootstrapRequested(CallID, [FormationMember])
     indirect case changeRequested(CallID, ChangeRequest)
-    /// The caller that requested the change with this token no longer waits for it.
-    case changeGivenUp(token: UInt64)
+    /// The caller of a membership change, or of a formation, no longer waits for it.
+    case callGivenUp(CallID)
     /// A call asks to transfer leadership to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
     /// true, this node stops leading even if no other node takes over.
     case transferRequested(CallID, to: NodeID?, givesUp: Bool)

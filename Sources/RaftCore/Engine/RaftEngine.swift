@@ -195,9 +195,11 @@ package struct RaftEngine: Hashable, Sendable {
         case .snapshotNotReceived(let id, let reason): snapshotNotReceived(id, reason)
         case .snapshotRequested(let id, let compacts): requestSnapshot(id, compacts: compacts)
         case .readRequested(let id, let kind): requestRead(id, kind)
-        case .bootstrapRequested(let members): bootstrap(members)
+        case .bootstrapRequested(let id, let members): bootstrap(id, members)
         case .changeRequested(let id, let request): change(id, request)
-        case .changeGivenUp(let token): giveUpChange(token)
+        case .callGivenUp(let id):
+            giveUpChange(id)
+            giveUpBootstrap(id)
         case .transferRequested(let id, let target, let givesUp):
             transfer(id, to: target, givesUp: givesUp)
         case .shutdownAnnounced: times.succession.own.isStopping = true
@@ -350,10 +352,9 @@ package struct RaftEngine: Hashable, Sendable {
         case .proposed(let commands): effects.append(.rejected(count: commands.count, .fenced))
         case .entriesProposed(let drafts): effects.append(.rejected(count: drafts.count, .fenced))
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
-        case .snapshotRequested(let id, _): effects.append(.snapshotEnded(id, .failed("this node has stopped itself")))
-        case .bootstrapRequested: effects.append(.formation(.refused("this node has stopped itself")))
-        case .changeRequested(let id, _): effects.append(.changeEnded(id, .rejected(.fenced)))
-        case .transferRequested(let id, _, _): effects.append(.transferEnded(id, .rejected(.fenced)))
+        case .snapshotRequested(let id, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),
+            .transferRequested(let id, _, _):
+            effects.append(.callEnded(id, .rejected(.fenced)))
         default: break
         }
     }

@@ -73,7 +73,7 @@ final class SnapshotBuilder: Sendable {
     }
 
     /// Reads the whole body of a snapshot, reports damage, and then reports `end`. Any thread may call this.
-    func verify(_ snapshot: Snapshot, then end: SnapshotReport) {
+    func verify(_ snapshot: Snapshot, then end: Input) {
         serialQueue.schedule(
             ClosureJob { [self] in
                 do {
@@ -83,7 +83,7 @@ final class SnapshotBuilder: Sendable {
                 } catch {
                     if !(error is CancellationError) { report(.damaged(snapshot.id, error)) }
                 }
-                report(end)
+                report(.verified(end))
             })
     }
 

@@ -8,7 +8,7 @@ enum SnapshotReport: Sendable {
     /// The body of the snapshot is missing, damaged or unreadable.
     case damaged(SnapshotID, any Error)
     /// The newest snapshot was verified for this call. If it is damaged, that was reported before.
-    case verified(CallID, compacts: Bool)
+    case verified(Input)
     case received(SnapshotID, written: UInt64, isWhole: Bool)
     case notReceived(SnapshotID, any Error)
     case restored(Restoration)

@@ -99,7 +99,7 @@ struct RaftClientService: ClientService {
         _ changes: [MembershipChange], expected: LogID?, trace: TraceContext?,
         completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
     ) -> @Sendable () -> Void {
-        raft.changeUntilGivenUp(changes, ifMembershipIs: expected, trace: trace, completion: completion)
+        raft.change(changes, ifMembershipIs: expected, trace: trace, completion: completion)
     }
 
     func transferLeadership(

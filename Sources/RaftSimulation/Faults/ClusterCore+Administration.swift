@@ -55,11 +55,12 @@ extension ClusterCore {
         ended: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void = { _ in }
     ) {
         let number = begin(process, "a change of membership (\(request.changes))")
-        driver.requestChange(request) { [unowned self] result in
+        let call = AdminCall.change(request) { [unowned self] result in
             guard end(number) else { return }
             changed(result)
             ended(result)
         }
+        driver.submit(call)
     }
 
     private func changed(_ result: Result<LoggedMembership, RaftError>) {
@@ -84,7 +85,7 @@ extension ClusterCore {
         ended: @escaping @Sendable (Result<NodeID, RaftError>) -> Void = { _ in }
     ) {
         let number = begin(process, "a transfer of leadership")
-        driver.requestTransfer(to: target, givesUp: givesUp) { [unowned self] result in
+        let call = AdminCall.transfer(to: target, givesUp: givesUp) { [unowned self] result in
             guard end(number) else { return }
             switch result {
             case .success(let leader):
@@ -96,6 +97,7 @@ extension ClusterCore {
             }
             ended(result)
         }
+        driver.submit(call)
     }
 
     func askForSnapshot(
@@ -105,7 +107,7 @@ extension ClusterCore {
         guard let process = node.process, let driver = process.driver else { return }
         let applied = node.applied
         let number = begin(process, compacts ? "a request to compact" : "a request for a snapshot")
-        driver.requestSnapshot(compacts: compacts) { [unowned self] result in
+        let call = AdminCall.snapshot(compacts: compacts) { [unowned self] result in
             guard end(number) else { return }
             switch result {
             case .success(let (snapshot, purged)):
@@ -125,6 +127,7 @@ extension ClusterCore {
             }
             ended(result)
         }
+        driver.submit(call)
     }
 
     /// Returns random membership changes that suit this cluster.

@@ -29,9 +29,9 @@ struct CatchingUpTests {
         var leader = try Self.joining()
         leader.acknowledge(3)
         let effects = leader.change(.remove(4), call: 2) + leader.settle([2])
-        #expect(effects.changes.count == 2)
-        #expect(effects.changes.first?.unknown?.contains("another change") == true)
-        #expect(effects.changes.last?.membership == leader.engine.membership)
+        #expect(effects.outcomes.count == 2)
+        #expect(effects.outcomes.first?.unknown?.contains("another change") == true)
+        #expect(effects.outcomes.last?.membership == leader.engine.membership)
         #expect(leader.engine.membership.members.map(\.member.id) == [1, 2, 3])
     }
 
@@ -39,18 +39,18 @@ struct CatchingUpTests {
     func refusedCall() throws {
         var leader = try Self.joining()
         let refused = leader.change(TestEngine.added(4), call: 2)
-        #expect(refused.changes == [.refused("node 4 is a member already")])
+        #expect(refused.outcomes == [.failed("node 4 is a member already")])
         #expect(leader.engine.change?.id.rawValue == 1)
-        #expect(leader.settle([2, 4]).changes.first?.membership?.voters == [1, 2, 3, 4])
+        #expect(leader.settle([2, 4]).outcomes.first?.membership?.voters == [1, 2, 3, 4])
     }
 
     @Test("A change whose learner makes no progress ends, and names the reason")
     func givenUp() throws {
         var leader = try Self.joining()
         let ended = leader.beat([2, 3], times: 200)
-        #expect(ended.changes.count == 1)
+        #expect(ended.outcomes.count == 1)
         #expect(
-            ended.changes.first?.unknown
+            ended.outcomes.first?.unknown
                 == "node 4 makes no progress with catching up; node 4 will vote once caught up, unless removed")
         // When the learner answers again, it becomes a voter without another call.
         leader.settle([2, 4])
@@ -62,7 +62,7 @@ struct CatchingUpTests {
         var leader = try Self.joining()
         leader.beat([2, 3], times: 10)
         let done = leader.settle([2, 4])
-        #expect(done.changes.first?.membership?.voters == [1, 2, 3, 4])
+        #expect(done.outcomes.first?.membership?.voters == [1, 2, 3, 4])
     }
 
     /// Runs `count` rounds of catching up. Each is longer than an election timeout, and adds entries meanwhile.
@@ -83,10 +83,10 @@ struct CatchingUpTests {
     func doesNotKeepUp() throws {
         var leader = try Self.joining()
         let rounds = Self.slowRounds(&leader, 5)
-        #expect(rounds.changes.isEmpty && leader.engine.membership.kind(of: 4) == .learner)
+        #expect(rounds.outcomes.isEmpty && leader.engine.membership.kind(of: 4) == .learner)
         let ended = Self.slowRounds(&leader, 10)
         #expect(
-            ended.changes.first?.unknown
+            ended.outcomes.first?.unknown
                 == "node 4 does not keep up with what is proposed; node 4 will vote once caught up, unless removed")
         #expect(leader.engine.membership.kind(of: 4) == .learner)
         leader.settle([2, 4])
@@ -128,7 +128,7 @@ struct CatchingUpTests {
         leader.beat([2, 3, 4])
         leader.change(.promote(4), call: 3)
         #expect(leader.engine.membership.kind(of: 4) == .learner && !leader.engine.membership.isJoint)
-        #expect(leader.settle([2, 4]).changes.first?.membership?.voters == [1, 2, 3, 4])
+        #expect(leader.settle([2, 4]).outcomes.first?.membership?.voters == [1, 2, 3, 4])
     }
 
     @Test("A learner that has caught up and then fallen silent is promoted only when it answers again")

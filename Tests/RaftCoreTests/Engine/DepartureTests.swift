@@ -91,7 +91,7 @@ struct DepartureTests {
         var leader = try Self.removing()
         leader.change(TestEngine.added(3), call: 2)
         #expect(leader.peer(3)?.departure == nil && leader.engine.membership.kind(of: 3) == .learner)
-        #expect(leader.settle([2, 3]).changes.first?.membership?.voters == [1, 2, 3])
+        #expect(leader.settle([2, 3]).outcomes.first?.membership?.voters == [1, 2, 3])
         leader.beat([2, 3], times: 120)
         #expect(leader.engine.progress.count == 3)
     }

@@ -203,7 +203,7 @@ struct DiskFullTests {
         leader.full(2, at: 2)
         let effects = leader.transfer(to: 2)
         #expect(effects.timeoutNows.isEmpty)
-        #expect(effects.transfers == [.failed("the disk of node 2 is full: it could take no entries")])
+        #expect(effects.outcomes == [.failed("the disk of node 2 is full: it could take no entries")])
         #expect(leader.transfer(to: nil, call: 2).messages.map(\.to.id) == [3])
     }
 
@@ -221,7 +221,7 @@ struct DiskFullTests {
         let effects = leader.full(2, at: 2) + leader.receive(leader.matched(3, by: 3), from: 3)
         #expect(effects.successors == (givesUp ? [3] : []))
         #expect(
-            effects.transfers
+            effects.outcomes
                 == (givesUp ? [] : [.failed("the disk of node 2 is full: it could take no entries")]))
         #expect(leader.engine.role == .leader && (leader.engine.transfer != nil) == givesUp)
     }

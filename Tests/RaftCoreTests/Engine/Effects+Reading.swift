@@ -87,16 +87,8 @@ extension Effects {
     var queries: [FormationQuery] {
         contents.compactMap { if case .formationQuery(let query) = $0 { query } else { nil } }
     }
-    var changes: [ChangeOutcome] {
-        orders.compactMap { if case .changeEnded(_, let outcome) = $0 { outcome } else { nil } }
-    }
-    var transfers: [TransferOutcome] {
-        orders.compactMap { if case .transferEnded(_, let outcome) = $0 { outcome } else { nil } }
-    }
-    var snapshotOutcomes: [SnapshotOutcome] {
-        orders.compactMap { if case .snapshotEnded(_, let outcome) = $0 { outcome } else { nil } }
-    }
-    var formations: [FormationProgress] {
-        orders.compactMap { if case .formation(let progress) = $0 { progress } else { nil } }
+    /// The outcomes of the calls that ended.
+    var outcomes: [CallOutcome] {
+        orders.compactMap { if case .callEnded(_, let outcome) = $0 { outcome } else { nil } }
     }
 }

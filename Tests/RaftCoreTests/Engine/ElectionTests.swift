@@ -194,7 +194,7 @@ struct ElectionTests {
         let reply = AppendReply(term: term.next, stream: 0, sequence: 0, outcome: .matched(0))
         let effects = leader.receive(.appendReply(reply), from: 2)
         #expect(effects.failedReads == [ReadID(rawValue: 1)])
-        #expect(effects.changes == [.rejected(.notLeader(nil))])
+        #expect(effects.outcomes == [.rejected(.notLeader(nil))])
         #expect(leader.engine.leadership == Leadership() && leader.engine.role == .follower)
         // The next leader may commit the proposed command, so its call still waits.
         #expect(effects.abandoned.isEmpty)

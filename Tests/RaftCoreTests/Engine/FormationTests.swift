@@ -23,25 +23,25 @@ struct FormationTests {
     @Test("The first entry is written only after every named member has answered that it is pristine (M9)")
     func waitsForAll() throws {
         var engine = try TestEngine(pristine: 1)
-        engine.step(.bootstrapRequested(Self.members([1, 2, 3])))
+        engine.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2, 3])))
         engine.receive(Self.answer(engine), from: 2)
         engine.receive(Self.answer(engine), from: 2)
         #expect(engine.writes.isEmpty && engine.engine.hard.cluster == nil)
         let effects = engine.receive(Self.answer(engine), from: 3)
-        #expect(effects.writes.map(\.entries.count) == [1] && effects.formations.isEmpty)
+        #expect(effects.writes.map(\.entries.count) == [1] && effects.outcomes.isEmpty)
         let done = engine.persist()
-        #expect(done.formations == [.formed(try #require(engine.engine.hard.cluster))])
+        #expect(done.outcomes == [.formed(try #require(engine.engine.hard.cluster))])
         #expect(engine.engine.membership.members.map(\.member) == [1, 2, 3].map(TestEngine.member))
     }
 
     @Test("If two of three nodes lost their data, they form no second cluster, and the error names the third (M9)")
     func emptyVolumes() throws {
         var engine = try TestEngine(pristine: 1)
-        engine.step(.bootstrapRequested(Self.members([1, 2, 3])))
+        engine.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2, 3])))
         engine.receive(Self.answer(engine), from: 2)
         let old = try TestEngine(3)
         let effects = engine.receive(Self.answer(engine, old.engine.hard.cluster), from: 3)
-        guard case .refused(let reason)? = effects.formations.last else {
+        guard case .failed(let reason)? = effects.outcomes.last else {
             Issue.record("not refused")
             return
         }
@@ -64,11 +64,11 @@ struct FormationTests {
     @Test("A member that does not answer is asked again, and named in the progress (M9)")
     func unreachableMember() throws {
         var engine = try TestEngine(pristine: 1)
-        engine.step(.bootstrapRequested(Self.members([1, 2, 3])))
+        engine.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2, 3])))
         engine.receive(Self.answer(engine), from: 2)
         var effects = Effects()
         for _ in 0..<20 { effects += engine.deadline() }
-        #expect(effects.formations == [.waiting(for: [3])])
+        #expect(effects.events == [.formationWaiting([3])] && effects.outcomes.isEmpty)
         #expect(effects.messages.allSatisfy { $0.to == Member(id: 3, incarnation: .unknown) })
         #expect(effects.messages.count > 3)
         #expect(engine.writes.isEmpty)
@@ -77,7 +77,7 @@ struct FormationTests {
     @Test("Only the node with the lowest id writes the first entry, and the others wait for it (M9)")
     func othersWait() throws {
         var second = try TestEngine(pristine: 2)
-        var effects = second.step(.bootstrapRequested(Self.members([1, 2, 3])))
+        var effects = second.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2, 3])))
         for _ in 0..<20 { effects += second.deadline() }
         // The others only ask whether the cluster exists already.
         #expect(second.writes.isEmpty)
@@ -88,13 +88,13 @@ struct FormationTests {
             .appendEntries(
                 AppendEntries(
                     term: 1, stream: 1, sequence: 1, previous: .zero, leaderCommit: 0, entries: entry)), from: 1)
-        #expect(effects.formations == [.formed(TestEngine.cluster)])
+        #expect(effects.outcomes == [.formed(TestEngine.cluster)])
     }
 
     @Test("If the other named nodes already belong to a cluster, the call fails, and nothing is written (M9, M10)")
     func waitsInVain() throws {
         var third = try TestEngine(pristine: 3)
-        third.step(.bootstrapRequested(Self.members([1, 2, 3])))
+        third.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2, 3])))
         var effects = Effects()
         for _ in 0..<10 {
             effects += third.deadline()
@@ -104,8 +104,8 @@ struct FormationTests {
                     .formationAnswer(FormationAnswer(nonce: nonce, cluster: TestEngine.cluster)), from: id)
             }
         }
-        guard case .refused(let reason) = effects.formations.last else {
-            Issue.record("the call was not refused: \(effects.formations)")
+        guard case .failed(let reason) = effects.outcomes.last else {
+            Issue.record("the call was not refused: \(effects.outcomes)")
             return
         }
         #expect(reason.contains("\(TestEngine.cluster)"))
@@ -115,7 +115,7 @@ struct FormationTests {
     @Test("Answers to another call, or from nodes that were not named, are ignored (M9)")
     func foreignAnswers() throws {
         var engine = try TestEngine(pristine: 1)
-        engine.step(.bootstrapRequested(Self.members([1, 2])))
+        engine.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2])))
         engine.receive(.formationAnswer(FormationAnswer(nonce: 1, cluster: nil)), from: 2)
         engine.receive(Self.answer(engine), from: 3)
         #expect(engine.writes.isEmpty)
@@ -144,7 +144,7 @@ struct FormationTests {
     func captured() throws {
         let other = ClusterID(high: 1, low: 1)
         var waiting = try TestEngine(pristine: 2)
-        waiting.step(.bootstrapRequested(Self.members([1, 2, 3])))
+        waiting.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2, 3])))
         #expect(waiting.receive(.adopt(Adopt(cluster: other)), from: 9).isEmpty)
         let answer = FormationAnswer(nonce: waiting.engine.question, cluster: other)
         waiting.receive(.formationAnswer(answer), from: 9)
@@ -170,8 +170,8 @@ struct FormationTests {
     func impossibleMembers() throws {
         for ids: [UInt64] in [[2, 3], [], [1, 1], [0, 1]] {
             var engine = try TestEngine(pristine: 1)
-            let effects = engine.step(.bootstrapRequested(Self.members(ids)))
-            guard case .refusedCall? = effects.formations.last else {
+            let effects = engine.step(.bootstrapRequested(CallID(rawValue: 1), Self.members(ids)))
+            guard case .failed? = effects.outcomes.last else {
                 Issue.record("not refused: \(ids)")
                 continue
             }
@@ -185,12 +185,12 @@ struct FormationTests {
     func repeatedCall() throws {
         var engine = try TestEngine()
         for ids: [UInt64] in [[1, 2, 3], [1, 2], [1]] {
-            let effects = engine.step(.bootstrapRequested(Self.members(ids)))
-            #expect(effects.formations == [.formed(TestEngine.cluster)] && effects.orders.count == 1)
+            let effects = engine.step(.bootstrapRequested(CallID(rawValue: 1), Self.members(ids)))
+            #expect(effects.outcomes == [.formed(TestEngine.cluster)] && effects.orders.count == 1)
             #expect(effects.messages.isEmpty && effects.writes.isEmpty)
         }
-        let formations = engine.step(.bootstrapRequested(Self.members([2, 3]))).formations
-        guard case .refusedCall(let reason)? = formations.last else {
+        let formations = engine.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([2, 3]))).outcomes
+        guard case .failed(let reason)? = formations.last else {
             Issue.record("not refused")
             return
         }
@@ -200,7 +200,7 @@ struct FormationTests {
     @Test("A waiting node accepts a first configuration with other members than its call named (M9)")
     func changedMeanwhile() throws {
         var second = try TestEngine(pristine: 2)
-        second.step(.bootstrapRequested(Self.members([1, 2])))
+        second.step(.bootstrapRequested(CallID(rawValue: 1), Self.members([1, 2])))
         Self.adopt(&second)
         second.persist()
         let effects = second.receive(
@@ -208,6 +208,6 @@ struct FormationTests {
                 AppendEntries(
                     term: 1, stream: 1, sequence: 1, previous: .zero, leaderCommit: 0, entries: TestEngine.log([]))),
             from: 1)
-        #expect(effects.formations == [.formed(TestEngine.cluster)])
+        #expect(effects.outcomes == [.formed(TestEngine.cluster)])
     }
 }

@@ -113,7 +113,7 @@ struct HaltedMachineTests {
         beat(&leader, 2, isHalted: true)
         let effects = leader.transfer(to: 2)
         #expect(effects.timeoutNows.isEmpty)
-        #expect(effects.transfers == [.failed("the machine of node 2 has halted: it could apply no commands")])
+        #expect(effects.outcomes == [.failed("the machine of node 2 has halted: it could apply no commands")])
         #expect(leader.transfer(to: nil, call: 2).successors == [3])
     }
 
@@ -123,7 +123,7 @@ struct HaltedMachineTests {
         let call = Input.snapshotRequested(CallID(rawValue: 1), compacts: false)
         leader.step(call)
         for effects in [leader.step(.machineHalted(Self.halt)), leader.step(call)] {
-            guard case .failed(let reason)? = effects.snapshotOutcomes.first else {
+            guard case .failed(let reason)? = effects.outcomes.first else {
                 Issue.record("the call waits")
                 continue
             }

@@ -22,18 +22,18 @@ struct MembershipChangeTests {
     func oneAtATime() throws {
         var leader = try TestEngine.leader()
         leader.change(.remove(3))
-        var done: [ChangeOutcome] = []
+        var done: [CallOutcome] = []
         for _ in 0..<2 {
             #expect(done.isEmpty)
             let last = leader.engine.log.last
             let refused = leader.change(.setAddresses(2, ["memory:9"]), call: 2)
-            #expect(refused.changes.first?.refusal?.contains("under way") == true && refused.changes.count == 1)
+            #expect(refused.outcomes.first?.failure?.contains("under way") == true && refused.outcomes.count == 1)
             #expect(leader.engine.log.last == last && leader.engine.configurations.count == 2)
             leader.persist()
-            done += leader.acknowledge(2).changes
+            done += leader.acknowledge(2).outcomes
         }
         #expect(done.first?.membership?.voters == [1, 2] && leader.engine.configurations.count == 1)
-        #expect(leader.change(.setAddresses(2, ["memory:9"]), call: 2).changes.isEmpty)
+        #expect(leader.change(.setAddresses(2, ["memory:9"]), call: 2).outcomes.isEmpty)
     }
 
     @Test("A change that expects another configuration is refused before a new node is asked")
@@ -41,10 +41,10 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         let other = LogID(term: 9, index: 9)
         let effects = leader.change(TestEngine.added(4), expected: other, asks: true)
-        #expect(effects.changes.first?.refusal?.contains("of entry \(leader.engine.effective.id), not of") == true)
+        #expect(effects.outcomes.first?.failure?.contains("of entry \(leader.engine.effective.id), not of") == true)
         #expect(leader.engine.change == nil && leader.engine.nonMemberPeers.isEmpty)
         let right = leader.change(TestEngine.added(4), expected: leader.engine.effective.id, asks: true)
-        #expect(right.changes.isEmpty && leader.engine.change != nil)
+        #expect(right.outcomes.isEmpty && leader.engine.change != nil)
     }
 
     @Test("A configuration is in effect as soon as it is appended, until its entry is truncated (M2)")
@@ -78,11 +78,11 @@ struct MembershipChangeTests {
     func returnsAtTheEnd() throws {
         var leader = try TestEngine.leader()
         var seen: [Bool] = []
-        var outcomes = leader.change(.remove(3)).changes
+        var outcomes = leader.change(.remove(3)).outcomes
         for _ in 0..<2 {
-            outcomes += leader.persist().changes
+            outcomes += leader.persist().outcomes
             seen.append(leader.engine.membership.isJoint)
-            outcomes += leader.acknowledge(2).changes
+            outcomes += leader.acknowledge(2).outcomes
             seen.append(outcomes.isEmpty)
         }
         #expect(seen == [true, true, false, false])
@@ -110,7 +110,7 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         leader.change(.remove(1))
         let effects = leader.settle([2, 3])
-        #expect(effects.changes.first?.membership?.voters == [2, 3])
+        #expect(effects.outcomes.first?.membership?.voters == [2, 3])
         #expect(leader.engine.isRemoved)
         #expect(effects.timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last)])
         leader.receive(
@@ -135,7 +135,7 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         leader.change(.demote(1))
         let effects = leader.settle([2, 3])
-        #expect(effects.changes.first?.membership?.kind(of: 1) == .learner)
+        #expect(effects.outcomes.first?.membership?.kind(of: 1) == .learner)
         #expect(effects.timeoutNows.count == 1 && !leader.engine.isRemoved && !leader.engine.mayCampaign)
         leader.beat([2, 3], times: 10)
         #expect(leader.engine.role == .follower)
@@ -146,7 +146,7 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader(1, TestEngine.membership([1]), with: [])
         let last = leader.engine.log.last
         let refused = leader.change(.remove(1))
-        #expect(refused.changes == [.refused("no voter would be left: a configuration needs at least one")])
+        #expect(refused.outcomes == [.failed("no voter would be left: a configuration needs at least one")])
         #expect(leader.engine.log.last == last && leader.engine.change == nil)
     }
 
@@ -156,7 +156,7 @@ struct MembershipChangeTests {
         leader.change(.setAddresses(2, ["memory:two"]))
         #expect(!leader.engine.membership.isJoint)
         let done = leader.settle([2])
-        #expect(done.changes.first?.membership?.members[1].addresses == ["memory:two"])
+        #expect(done.outcomes.first?.membership?.members[1].addresses == ["memory:two"])
         #expect(leader.engine.membership.voters == [1, 2, 3] && leader.engine.configurations.count == 1)
     }
 
@@ -165,19 +165,19 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         let seen = leader.engine.effective.id
         let refused = leader.change(.remove(3), expected: TestEngine.id(9, 9))
-        #expect(refused.changes.first?.refusal?.contains("not of entry 9@9") == true)
+        #expect(refused.outcomes.first?.failure?.contains("not of entry 9@9") == true)
         #expect(!leader.engine.membership.isJoint && leader.engine.change == nil)
         leader.change(.remove(3), expected: seen)
         leader.settle([2])
         #expect(leader.engine.membership.voters == [1, 2])
-        #expect(leader.change(.remove(2), expected: seen).changes.first?.refusal != nil)
+        #expect(leader.change(.remove(2), expected: seen).outcomes.first?.failure != nil)
     }
 
     @Test("A follower refuses changes, and names the leader")
     func followers() throws {
         var follower = try TestEngine()
         follower.receive(follower.heartbeat(2), from: 2)
-        #expect(follower.change(.remove(3)).changes == [.rejected(.notLeader(TestEngine.member(2)))])
+        #expect(follower.change(.remove(3)).outcomes == [.rejected(.notLeader(TestEngine.member(2)))])
     }
 
     @Test("If leadership is lost, a change is refused, or unknown if its entry was appended (M3)")
@@ -185,11 +185,11 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         leader.change(TestEngine.added(4), asks: true)
         let rejected = leader.receive(leader.heartbeat(3), from: 2)
-        #expect(rejected.changes == [.rejected(.notLeader(nil))])
+        #expect(rejected.outcomes == [.rejected(.notLeader(nil))])
         leader = try TestEngine.leader()
         leader.change(.remove(3))
         let unknown = leader.receive(leader.heartbeat(3), from: 2)
-        #expect(unknown.changes.count == 1 && unknown.changes[0].unknown?.contains("next leader finishes") == true)
+        #expect(unknown.outcomes.count == 1 && unknown.outcomes[0].unknown?.contains("next leader finishes") == true)
         // The entry of the change is truncated, and the former configuration is in effect.
         leader.receive(leader.append(3, after: TestEngine.id(2, 2), [3], commit: 3), from: 2)
         #expect(leader.engine.membership == TestEngine.three && leader.engine.change == nil)
@@ -200,8 +200,8 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         leader.change(hasAppended ? .remove(3) : TestEngine.added(4), asks: true)
         let ended = leader.stopItself()
-        #expect(ended.changes.count == 1 && (ended.changes[0] == .rejected(.fenced)) == !hasAppended)
-        #expect(leader.change(.remove(3), call: 2).changes == [.rejected(.fenced)])
+        #expect(ended.outcomes.count == 1 && (ended.outcomes[0] == .rejected(.fenced)) == !hasAppended)
+        #expect(leader.change(.remove(3), call: 2).outcomes == [.rejected(.fenced)])
     }
 
     // MARK: New members
@@ -226,7 +226,7 @@ struct MembershipChangeTests {
         #expect(leader.engine.membership.kind(of: 4) == .learner && leader.engine.membership.voters == [1, 2, 3])
         #expect(leader.engine.quorum == Quorum(incoming: [0, 1, 2]))
         let done = leader.settle([2, 4])
-        #expect(done.changes.first?.membership?.voters == [1, 2, 3, 4])
+        #expect(done.outcomes.first?.membership?.voters == [1, 2, 3, 4])
         #expect(leader.engine.committed.membership.highestIncarnations.contains(TestEngine.member(4)))
     }
 
@@ -236,9 +236,9 @@ struct MembershipChangeTests {
         let other = ClusterID(high: 1, low: 1)
         leader.change(TestEngine.added(4), asks: true)
         let refused = leader.receive(Self.answer(leader, other), from: 4)
-        #expect(refused.changes == [.refused("node 4 belongs to cluster \(other) already")])
+        #expect(refused.outcomes == [.failed("node 4 belongs to cluster \(other) already")])
         leader.change(TestEngine.added(4), call: 2, asks: true)
-        #expect(leader.receive(Self.answer(leader, TestEngine.cluster), from: 4).changes.isEmpty)
+        #expect(leader.receive(Self.answer(leader, TestEngine.cluster), from: 4).outcomes.isEmpty)
         #expect(leader.engine.membership.kind(of: 4) == .learner)
     }
 
@@ -252,7 +252,7 @@ struct MembershipChangeTests {
         #expect(reconnected.queries.count == 1)
         let ended = leader.beat([2, 3], times: 400)
         #expect(
-            ended.changes == [.refused("node 4 does not answer at memory:4: start it there, and try again")])
+            ended.outcomes == [.failed("node 4 does not answer at memory:4: start it there, and try again")])
         #expect(leader.engine.log.last == last && leader.engine.nonMemberPeers.isEmpty && leader.engine.role == .leader)
     }
 
@@ -263,27 +263,27 @@ struct MembershipChangeTests {
         let asked = leader.engine.times.now
         leader.step(.unreachable(4, "no server listens there"))
         leader.step(.unreachable(3, "of no interest"))
-        var ended: [ChangeOutcome] = []
-        while ended.isEmpty { ended = leader.beat([2, 3]).changes }
-        #expect(ended == [.refused("node 4 cannot be added: no server listens there")])
+        var ended: [CallOutcome] = []
+        while ended.isEmpty { ended = leader.beat([2, 3]).outcomes }
+        #expect(ended == [.failed("node 4 cannot be added: no server listens there")])
         #expect((1_000_000_000...1_100_000_000).contains(leader.engine.times.now - asked))
     }
 
     @Test("A change ends when its caller gives it up, but its appended steps are completed (M1, M3)")
     func givenUp() throws {
         var leader = try TestEngine.leader()
-        func add(_ id: UInt64, _ token: UInt64) -> Input {
-            .changeRequested(CallID(rawValue: id), ChangeRequest([TestEngine.added(id)], token: token))
+        func add(_ id: UInt64) -> Input {
+            .changeRequested(CallID(rawValue: id), ChangeRequest([TestEngine.added(id)]))
         }
-        leader.step(add(4, 7))
-        #expect(leader.step(add(5, 8)).changes.first?.refusal?.contains("under way") == true)
-        #expect(leader.step(.changeGivenUp(token: 8)).changes.isEmpty)
-        #expect(leader.step(.changeGivenUp(token: 7)).changes == [.refused("the caller has given it up")])
-        leader.step(add(5, 8))
+        leader.step(add(4))
+        #expect(leader.step(add(5)).outcomes.first?.failure?.contains("under way") == true)
+        #expect(leader.step(.callGivenUp(CallID(rawValue: 5))).outcomes.isEmpty)
+        #expect(leader.step(.callGivenUp(CallID(rawValue: 4))).outcomes == [.failed("the caller has given it up")])
+        leader.step(add(5))
         leader.receive(Self.answer(leader), from: 5)
         #expect(leader.engine.membership.kind(of: 5) == .learner)
-        #expect(leader.step(.changeGivenUp(token: 8)).changes.isEmpty)
-        #expect(leader.settle([2, 5]).changes.first?.membership?.voters == [1, 2, 3, 5])
+        #expect(leader.step(.callGivenUp(CallID(rawValue: 5))).outcomes.isEmpty)
+        #expect(leader.settle([2, 5]).outcomes.first?.membership?.voters == [1, 2, 3, 5])
     }
 
     @Test("A node that lost its disk joins as a new member after the old one is removed (M7, M10)")
@@ -295,11 +295,11 @@ struct MembershipChangeTests {
                 CallID(rawValue: 1),
                 ChangeRequest([.remove(3), .add(3, addresses: ["memory:three"])], known: [next])))
         var seen: [[Member]] = []
-        var done: [ChangeOutcome] = []
+        var done: [CallOutcome] = []
         for _ in 0..<12 {
             let members = leader.engine.membership.members.map(\.member)
             if seen.last != members { seen.append(members) }
-            done += leader.persist().changes + leader.acknowledge(2).changes
+            done += leader.persist().outcomes + leader.acknowledge(2).outcomes
             if let peer = leader.peer(3), peer.member == next, peer.matchIndex < leader.engine.log.last.index {
                 done +=
                     leader.step(
@@ -307,7 +307,7 @@ struct MembershipChangeTests {
                             Envelope(
                                 group: .first, from: next, to: leader.engine.member,
                                 message: leader.matched(leader.engine.log.last.index, by: 3)))
-                    ).changes
+                    ).outcomes
             }
         }
         let one = TestEngine.member(1)

@@ -8,7 +8,9 @@ struct RegressionTests {
     @Test("A founder whose first entry is not durable yet does not campaign, and names its cluster to no node (M9)")
     func noCampaignBeforeFormationIsDurable() throws {
         var engine = try TestEngine(pristine: 1)
-        engine.step(.bootstrapRequested([1, 2].map { FormationMember(id: $0, addresses: ["memory:\($0)"]) }))
+        engine.step(
+            .bootstrapRequested(
+                CallID(rawValue: 1), [1, 2].map { FormationMember(id: $0, addresses: ["memory:\($0)"]) }))
         let query = FormationQuery(nonce: engine.engine.formation?.nonce ?? 0)
         engine.receive(.formationAnswer(FormationAnswer(nonce: query.nonce, cluster: nil)), from: 2)
         #expect(engine.writes.count == 1)

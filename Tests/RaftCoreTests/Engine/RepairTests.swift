@@ -360,7 +360,7 @@ struct RepairTests {
         leader.engine.times.snapshot = .origin
         let second = leader.step(.deadlineReached)
         #expect(taken(second) == [last.index] && warnings(second) == 1)
-        #expect(leader.step(.snapshotRequested(CallID(rawValue: 1), compacts: false)).snapshotOutcomes.isEmpty)
+        #expect(leader.step(.snapshotRequested(CallID(rawValue: 1), compacts: false)).outcomes.isEmpty)
         let written = leader.step(.snapshotTaken(leader.engine.snapshots.lastOrder, .taken(rotten)))
         #expect(written.writes.map(\.snapshot) == [rotten] && leader.engine.currentSnapshot == rotten)
         // A report on a snapshot that was replaced meanwhile changes nothing.

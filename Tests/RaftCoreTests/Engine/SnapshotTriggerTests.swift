@@ -52,7 +52,7 @@ struct SnapshotTriggerTests {
     @Test("A new node takes no snapshot before it knows whether it is a witness (X2)")
     func newcomer() throws {
         var node = try TestEngine(4, commit: 1)
-        let outcomes = node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true)).snapshotOutcomes
+        let outcomes = node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true)).outcomes
         guard case .failed = outcomes.first else {
             Issue.record("the call ended with \(outcomes)")
             return
@@ -131,9 +131,9 @@ struct SnapshotTriggerTests {
         var node = try TestEngine(commit: 1)
         receiveSnapshot(&node)
         #expect(node.engine.snapshots.installing != nil)
-        #expect(node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true)).snapshotOutcomes.isEmpty)
-        #expect(node.persist().snapshotOutcomes.isEmpty)
-        #expect(node.step(.applied(through: 5)).snapshotOutcomes == [.done(Self.sent, purged: 5)])
+        #expect(node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true)).outcomes.isEmpty)
+        #expect(node.persist().outcomes.isEmpty)
+        #expect(node.step(.applied(through: 5)).outcomes == [.snapshotTaken(Self.sent, purged: 5)])
     }
 
     @Test("If the leader's snapshot is later than the one being taken, calls return the leader's (W1, S9)")
@@ -145,15 +145,15 @@ struct SnapshotTriggerTests {
             var own = Self.sent
             own.last = taking.last
             receiveSnapshot(&node)
-            var outcomes: [SnapshotOutcome] = []
+            var outcomes: [CallOutcome] = []
             func install() {
-                outcomes += node.persist().snapshotOutcomes
-                outcomes += node.step(.applied(through: 5)).snapshotOutcomes
+                outcomes += node.persist().outcomes
+                outcomes += node.step(.applied(through: 5)).outcomes
             }
             if isInstalled { install() }
-            outcomes += node.step(.snapshotTaken(taking.order, .taken(own))).snapshotOutcomes
+            outcomes += node.step(.snapshotTaken(taking.order, .taken(own))).outcomes
             if !isInstalled { install() }
-            #expect(outcomes == [.done(Self.sent, purged: 5)])
+            #expect(outcomes == [.snapshotTaken(Self.sent, purged: 5)])
         }
     }
 }

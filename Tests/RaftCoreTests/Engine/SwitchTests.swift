@@ -72,7 +72,7 @@
         static func silent(_ options: RaftOptions) throws -> Bool {
             var leader = try TestEngine.leader(options: options)
             leader.beat([2], times: 40)
-            let refused = leader.change(.remove(2)).changes.first?.refusal?.contains("do not answer") == true
+            let refused = leader.change(.remove(2)).outcomes.first?.failure?.contains("do not answer") == true
             return refused && !leader.engine.membership.isJoint
         }
 

@@ -97,13 +97,9 @@ extension TestEngine {
     }
 }
 
-extension ChangeOutcome {
-    /// The reason if the change was refused.
-    var refusal: String? { if case .refused(let reason) = self { reason } else { nil } }
+extension CallOutcome {
+    /// The reason if the call has failed.
+    var failure: String? { if case .failed(let reason) = self { reason } else { nil } }
     var unknown: String? { if case .unknown(let reason) = self { reason } else { nil } }
     var membership: Membership? { if case .changed(let logged) = self { logged.membership } else { nil } }
-}
-
-extension TransferOutcome {
-    var failure: String? { if case .failed(let reason) = self { reason } else { nil } }
 }

@@ -12,14 +12,14 @@ struct TransferTests {
         var leader = try TestEngine.leader()
         let effects = leader.transfer(to: 2)
         #expect(effects.timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last, isChosen: true)])
-        #expect(effects.transfers.isEmpty && effects.messages.last?.to == TestEngine.member(2))
+        #expect(effects.outcomes.isEmpty && effects.messages.last?.to == TestEngine.member(2))
         let request = VoteRequest(
             term: 3, round: 1, isPreVote: false, last: leader.engine.log.last, transferredFrom: 2)
         leader.receive(.voteRequest(request), from: 2)
         #expect(leader.engine.role == .follower && leader.engine.term == 3)
         #expect(leader.persist().voteReplies.map(\.isGranted) == [true])
         let done = leader.receive(leader.heartbeat(3), from: 2)
-        #expect(done.transfers == [.transferred(to: TestEngine.member(2))] && leader.engine.transfer == nil)
+        #expect(done.outcomes == [.transferred(to: TestEngine.member(2))] && leader.engine.transfer == nil)
     }
 
     @Test("If the target lags, it first catches up, then proposals are refused, then it is told to take over (T1)")
@@ -43,8 +43,8 @@ struct TransferTests {
         leader.transfer(to: 2)
         #expect(leader.step(.proposed([[1]])).rejections.count == 1)
         let start = leader.now
-        var outcomes: [TransferOutcome] = []
-        while outcomes.isEmpty, leader.now < start + 1_000_000_000 { outcomes += leader.beat([2, 3]).transfers }
+        var outcomes: [CallOutcome] = []
+        while outcomes.isEmpty, leader.now < start + 1_000_000_000 { outcomes += leader.beat([2, 3]).outcomes }
         #expect(outcomes == [.failed("node 2 did not take over in time: this node leads on")])
         #expect(leader.now <= start + leader.engine.options.electionTimeout.upperBound + 50_000_000)
         #expect(leader.step(.proposed([[1]])).acceptedCounts == [1] && leader.engine.role == .leader)
@@ -54,9 +54,9 @@ struct TransferTests {
     func neverCaughtUp() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 3)
-        var outcomes: [TransferOutcome] = []
+        var outcomes: [CallOutcome] = []
         for number in 1...40 as ClosedRange<UInt8> {
-            outcomes += leader.beat([2, 3]).transfers
+            outcomes += leader.beat([2, 3]).outcomes
             #expect(leader.step(.proposed([[number]])).acceptedCounts == [1])
             leader.settle([2])
         }
@@ -96,7 +96,7 @@ struct TransferTests {
     func refusals(_ target: NodeID, _ reason: String) throws {
         var leader = try TestEngine.leader(1, TestEngine.membership([1, 2, 3], learners: [4]))
         leader.beat([2], times: 7)
-        #expect(leader.transfer(to: target).transfers == [.failed(reason)])
+        #expect(leader.transfer(to: target).outcomes == [.failed(reason)])
         #expect(leader.engine.transfer == nil && leader.step(.proposed([[1]])).acceptedCounts == [1])
     }
 
@@ -116,7 +116,7 @@ struct TransferTests {
     func noSuccessor(givesUp: Bool) throws {
         var leader = try TestEngine.leader(1, TestEngine.membership([1]), with: [])
         let effects = leader.transfer(givesUp: givesUp)
-        #expect(effects.transfers == [.failed("no other voter is in touch that could take over")])
+        #expect(effects.outcomes == [.failed("no other voter is in touch that could take over")])
         #expect((leader.engine.role == .leader) == !givesUp)
     }
 
@@ -125,20 +125,20 @@ struct TransferTests {
         var leader = try TestEngine.leader()
         leader.transfer(givesUp: true)
         let effects = leader.beat([2, 3], times: 10)
-        #expect(effects.transfers == [.failed("node 2 did not take over in time: this node gives up")])
+        #expect(effects.outcomes == [.failed("node 2 did not take over in time: this node gives up")])
         #expect(leader.engine.role == .follower)
     }
 
     @Test("A transfer to the leader itself succeeds at once, and a second transfer is refused (T1)")
     func oneAtATime() throws {
         var leader = try TestEngine.leader()
-        #expect(leader.transfer(to: 1).transfers == [.transferred(to: TestEngine.member(1))])
+        #expect(leader.transfer(to: 1).outcomes == [.transferred(to: TestEngine.member(1))])
         leader.transfer(to: 2)
-        #expect(leader.transfer(to: 3, call: 2).transfers == [.failed("leadership is being handed to node 2 already")])
-        #expect(leader.change(.remove(3)).changes == [.rejected(.transferring(TestEngine.member(2)))])
+        #expect(leader.transfer(to: 3, call: 2).outcomes == [.failed("leadership is being handed to node 2 already")])
+        #expect(leader.change(.remove(3)).outcomes == [.rejected(.transferring(TestEngine.member(2)))])
         #expect(leader.engine.transfer?.target == TestEngine.member(2))
         var follower = try TestEngine()
-        #expect(follower.transfer(to: 2).transfers == [.rejected(.notLeader(nil))])
+        #expect(follower.transfer(to: 2).outcomes == [.rejected(.notLeader(nil))])
     }
 
     @Test("The call ends when any node is elected, even this one again (T1)")
@@ -146,14 +146,14 @@ struct TransferTests {
         var leader = try TestEngine.leader()
         leader.transfer(to: 2)
         let other = leader.receive(leader.heartbeat(3), from: 3)
-        #expect(other.transfers == [.failed("node 3 was elected instead")])
+        #expect(other.outcomes == [.failed("node 3 was elected instead")])
         leader = try TestEngine.leader()
         leader.transfer(to: 2)
         let request = VoteRequest(
             term: 3, round: 1, isPreVote: false, last: leader.engine.log.last, transferredFrom: 2)
         leader.receive(.voteRequest(request), from: 2)
         leader.persist()
-        #expect(leader.lead(with: [3]).transfers == [.failed("this node was elected again")])
+        #expect(leader.lead(with: [3]).outcomes == [.failed("this node was elected again")])
         #expect(leader.engine.transfer == nil && leader.step(.proposed([[1]])).acceptedCounts == [1])
     }
 
@@ -164,9 +164,9 @@ struct TransferTests {
         var effects = leader.receive(
             .heartbeatReply(
                 HeartbeatReply(term: 5, stream: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
-        #expect(leader.engine.role == .follower && effects.transfers.isEmpty == isSent)
+        #expect(leader.engine.role == .follower && effects.outcomes.isEmpty == isSent)
         for _ in 0..<10 { effects += leader.deadline() }
-        #expect(effects.transfers.count == 1 && leader.engine.transfer == nil)
+        #expect(effects.outcomes.count == 1 && leader.engine.transfer == nil)
     }
 
     // MARK: The target

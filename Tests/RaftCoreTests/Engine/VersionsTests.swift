@@ -76,7 +76,7 @@ struct VersionsTests {
     @Test("A new cluster uses the lowest of its founders' versions (C10)")
     func founders() throws {
         var engine = try TestEngine(pristine: 1, versions: Versions(machine: 5))
-        engine.step(.bootstrapRequested(FormationTests.members([1, 2, 3])))
+        engine.step(.bootstrapRequested(CallID(rawValue: 1), FormationTests.members([1, 2, 3])))
         for (id, version) in [(2, 3), (3, 4)] as [(UInt64, Int)] {
             let nonce = engine.engine.formation?.nonce ?? 0
             let answer = FormationAnswer(nonce: nonce, cluster: nil, versions: Versions(machine: version))
@@ -97,7 +97,7 @@ struct VersionsTests {
         let nonce = try #require(leader.engine.change?.nonce)
         let effects = leader.receive(.formationAnswer(FormationAnswer(nonce: nonce, cluster: nil)), from: 4)
         #expect(
-            effects.changes.first?.refusal
+            effects.outcomes.first?.failure
                 == "the cluster uses version 2 of the machine, and node 4 knows only version 1: upgrade it first")
         #expect(leader.engine.membership == membership)
     }
@@ -112,7 +112,7 @@ struct VersionsTests {
             leader.change(TestEngine.added(4, as: .witness), asks: true)
             let nonce = try #require(leader.engine.change?.nonce)
             let answer = FormationAnswer(nonce: nonce, cluster: nil, versions: known)
-            let reason = leader.receive(.formationAnswer(answer), from: 4).changes.first?.refusal
+            let reason = leader.receive(.formationAnswer(answer), from: 4).outcomes.first?.failure
             #expect((leader.engine.membership.kind(of: 4) == .witness) == (reason == nil))
             return reason
         }
@@ -146,13 +146,13 @@ struct VersionsTests {
         var leader = try TestEngine.leader(1, membership, versions: counter)
         leader.change(TestEngine.added(4), asks: true)
         var answer = FormationAnswer(nonce: try #require(leader.engine.change?.nonce), cluster: nil, versions: store)
-        let refusal = leader.receive(.formationAnswer(answer), from: 4).changes.first?.refusal
+        let refusal = leader.receive(.formationAnswer(answer), from: 4).outcomes.first?.failure
         #expect(refusal?.hasPrefix("the cluster has the state machine 'Counter', and node 4 has 'Store'") == true)
         #expect(leader.engine.membership == membership)
 
         for other in [counter, store] {
             var founder = try TestEngine(pristine: 1, versions: counter)
-            founder.step(.bootstrapRequested(FormationTests.members([1, 2])))
+            founder.step(.bootstrapRequested(CallID(rawValue: 1), FormationTests.members([1, 2])))
             answer = FormationAnswer(nonce: founder.engine.formation?.nonce ?? 0, cluster: nil, versions: other)
             founder.receive(.formationAnswer(answer), from: 2)
             #expect(founder.engine.membership.versions.name == (other == counter ? "Counter" : ""))
@@ -177,8 +177,8 @@ struct VersionsTests {
         options.holdsVersion = true
         var leader = try Self.leader(met: [2], options: options)
         leader.beat([2, 3])
-        let refusal = leader.step(.changeRequested(CallID(rawValue: 1), ChangeRequest([.raiseVersion]))).changes.first?
-            .refusal
+        let refusal = leader.step(.changeRequested(CallID(rawValue: 1), ChangeRequest([.raiseVersion]))).outcomes.first?
+            .failure
         #expect(refusal == "the version cannot be raised until these nodes are upgraded and connected: 3")
         leader.step(.reached(TestEngine.member(3), Self.second))
         leader.beat([2, 3], times: 3)

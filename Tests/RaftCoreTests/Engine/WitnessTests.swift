@@ -298,9 +298,9 @@ struct WitnessTests {
         let five = Self.membership([1, 2, 3, 4, 5], witnesses: [4, 5])
         var leader = try TestEngine.leader(1, five, with: [2, 3])
         leader.beat([2, 3, 4, 5])
-        let refused = leader.change(.remove(2), .remove(3)).changes.first?.refusal
+        let refused = leader.change(.remove(2), .remove(3)).outcomes.first?.failure
         #expect(refused?.contains("below a majority") == true)
-        #expect(leader.change(.remove(2), call: 2).changes.isEmpty && leader.engine.membership.isJoint)
+        #expect(leader.change(.remove(2), call: 2).outcomes.isEmpty && leader.engine.membership.isJoint)
     }
 
     @Test("Learners are promoted unless the witnesses would become a majority (X1, P7)")
@@ -317,7 +317,7 @@ struct WitnessTests {
             leader.beat([2] + learners)
             let effects = leader.settle([2] + learners)
             let refused = effects.events.contains {
-                if case .changeEnded(.refused(let why)) = $0 { why.contains("below a majority") } else { false }
+                if case .changeEnded(.failed(let why)) = $0 { why.contains("below a majority") } else { false }
             }
             #expect(refused)
             #expect(leader.engine.membership.isVoter(4) == learners.contains(4))

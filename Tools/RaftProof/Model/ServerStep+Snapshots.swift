@@ -46,18 +46,20 @@ extension ServerStep {
             if let answer = receive(snapshot, isOffer: bytes.isEmpty, logs) { answers.append(answer) }
         case .dropReceived: errands.receiving = nil
         case .restore(let snapshot): restore(snapshot)
-        case .snapshotEnded(let id, let outcome): endCall(id, outcome)
+        case .callEnded(let id, let outcome): endCall(id, outcome)
         default: break
         }
     }
 
-    private mutating func endCall(_ id: CallID, _ outcome: SnapshotOutcome) {
+    private mutating func endCall(_ id: CallID, _ outcome: CallOutcome) {
+        // Lower numbers are those of changes and handovers.
+        guard id.rawValue >= 100 else { return }
         guard let position = errands.calls.firstIndex(where: { $0.id == id }) else {
             fail("W1", "a request for a snapshot ends that was never made or has ended already")
             return
         }
         let call = errands.calls.remove(at: position)
-        if case .done = outcome, base?.index ?? .zero < call.through {
+        if case .snapshotTaken = outcome, base?.index ?? .zero < call.through {
             fail("D1", "a snapshot of \(call.through) is reported as taken, but it is not on disk")
         }
     }

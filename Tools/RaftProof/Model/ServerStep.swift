@@ -179,9 +179,9 @@ struct ServerStep {
             case .fence(let reason) where !mayFence:
                 fail("no healthy node stops itself", reason)
             case .trace(let event): note(event)
-            case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .snapshotEnded:
+            case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded:
                 carryOut(order, answers: &answers, logs)
-            case .fence, .rejected, .changeEnded, .transferEnded, .membershipChanged, .identityChanged, .formation,
+            case .fence, .rejected, .membershipChanged, .identityChanged,
                 .probeDisk, .roundTrip:
                 break
             }

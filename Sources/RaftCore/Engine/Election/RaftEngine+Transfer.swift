@@ -6,20 +6,20 @@ extension RaftEngine {
         _ id: CallID, to target: NodeID?, givesUp: Bool
     ) {
         guard role == .leader else {
-            effects.append(.transferEnded(id, .rejected(rejection)))
+            effects.append(.callEnded(id, .rejected(rejection)))
             return
         }
         if target == member.id {
             times.succession.chosenTerm = term
-            effects.append(.transferEnded(id, .transferred(to: member)))
+            effects.append(.callEnded(id, .transferred(to: member)))
             return
         }
         if let reason = transferObstacle(to: target) {
-            effects.append(.transferEnded(id, .failed(reason)))
+            effects.append(.callEnded(id, .failed(reason)))
             return
         }
         guard let slot = target.flatMap({ membership.slot(of: $0) }) ?? bestSuccessor() else {
-            effects.append(.transferEnded(id, .failed("no other voter is in touch that could take over")))
+            effects.append(.callEnded(id, .failed("no other voter is in touch that could take over")))
             if givesUp { becomeFollower(of: nil) }
             return
         }
@@ -138,11 +138,11 @@ extension RaftEngine {
                         ? "this node was elected again" : "node \(successor.id) was elected instead"))
     }
 
-    mutating func endTransfer(_ pending: PendingTransfer, _ outcome: TransferOutcome) {
+    mutating func endTransfer(_ pending: PendingTransfer, _ outcome: CallOutcome) {
         transfer = nil
         times.transfer = .distantFuture
         effects.append(.trace(.transferEnded(outcome)))
-        if let id = pending.id { effects.append(.transferEnded(id, outcome)) }
+        if let id = pending.id { effects.append(.callEnded(id, outcome)) }
     }
 
     // MARK: The target

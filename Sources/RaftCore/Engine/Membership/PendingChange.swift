@@ -1,11 +1,5 @@
 package import RaftMembership
 
-/// The identifier of a call that waits for the engine, such as a membership change or a leadership transfer.
-package struct CallID: RawRepresentable, Hashable, Sendable {
-    package var rawValue: UInt64
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
-}
-
 /// A request to change the configuration.
 package struct ChangeRequest: Hashable, Sendable {
     package var changes: [MembershipChange]
@@ -14,18 +8,11 @@ package struct ChangeRequest: Hashable, Sendable {
     package var expected: LogID?
     /// New members whose incarnation is already known. The leader asks the others for theirs.
     package var known: [Member]
-    /// The token with which the caller can cancel the change; 0 if it never does.
-    package var token: UInt64
-    /// Members whose new addresses were tested.
-    package var tried: [NodeID] = []
 
-    package init(
-        _ changes: [MembershipChange], expected: LogID? = nil, known: [Member] = [], token: UInt64 = 0
-    ) {
+    package init(_ changes: [MembershipChange], expected: LogID? = nil, known: [Member] = []) {
         self.changes = changes
         self.expected = expected
         self.known = known
-        self.token = token
     }
 
     /// Returns the reason to refuse the request if the configuration has changed since the caller saw it; nil if it has
@@ -53,18 +40,6 @@ package struct PendingChange: Hashable, Sendable {
     var hasAppended = false
 }
 
-/// The result of a call to change the configuration.
-package enum ChangeOutcome: Hashable, Sendable {
-    /// The requested configuration is committed.
-    case changed(LoggedMembership)
-    /// Nothing was appended for the change. The text gives the reason.
-    case refused(String)
-    /// Nothing was appended, because this node does not lead.
-    case rejected(Rejection)
-    /// A part of the change was appended. The text says what happens to the rest.
-    case unknown(String)
-}
-
 /// A leadership transfer that has not ended (D§3.10).
 package struct PendingTransfer: Hashable, Sendable {
     /// The call that asked for the transfer; nil if the leader started it itself (rules M4, D4).
@@ -77,12 +52,4 @@ package struct PendingTransfer: Hashable, Sendable {
     package internal(set) var isFenced = false
     /// Whether TimeoutNow was sent to the target.
     var isSent = false
-}
-
-/// The result of a call to transfer leadership.
-package enum TransferOutcome: Hashable, Sendable {
-    case transferred(to: Member)
-    /// The transfer failed, and this node still leads unless the text says otherwise.
-    case failed(String)
-    case rejected(Rejection)
 }

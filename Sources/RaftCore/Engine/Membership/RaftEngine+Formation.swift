@@ -1,8 +1,10 @@
 package import RaftMembership
 
-/// A call to form a cluster that has not ended (rule M9).
+/// The formation of a cluster, while it is under way (rule M9).
 package struct Formation: Hashable, Sendable {
     package var members: [FormationMember]
+    /// The calls that wait for the result.
+    var calls: [CallID]
     /// Whether this node asks the other members and writes the first entry. Only the member with the lowest id does;
     /// the others wait.
     package var isInitiator: Bool
@@ -31,42 +33,49 @@ extension RaftEngine {
     /// Whether this node has neither a cluster nor a log. Only such a node can form or join a cluster.
     private var isPristine: Bool { hard.cluster == nil && log.last == .zero }
 
-    mutating func bootstrap(_ members: [FormationMember]) {
+    mutating func bootstrap(_ id: CallID, _ members: [FormationMember]) {
         let members = members.sorted { $0.id < $1.id }
-        if let formation {
-            // Only one formation runs at a time. A call with the same members waits for its result.
-            effects.append(
-                .formation(
-                    formation.members == members
-                        ? .waiting(for: formation.missing)
-                        : .refusedCall("this node takes part already in forming a cluster of other members")))
+        if formation?.members == members {
+            formation?.calls.append(id)
             return
         }
-        if let cluster = hard.cluster, !membership.isEmpty {
-            // A program names the first members each time it starts, and the members may have changed since.
-            let isNamed = members.contains { $0.id == member.id }
-            effects.append(.formation(isNamed ? .formed(cluster) : .refusedCall(alreadyFormed(cluster))))
-            return
-        }
-        if let cluster = hard.cluster, let wayToBeginAnew {
-            effects.append(
-                .formation(
-                    .refusedCall(
-                        "this node lost the data that it had in cluster \(cluster), and waits for that cluster to "
-                            + "take it in; \(wayToBeginAnew)")))
-            return
-        }
-        if let reason = formationProblem(members) {
-            effects.append(.formation(.refusedCall("cannot form a cluster: \(reason)")))
-            return
-        }
+        if let outcome = outcomeWithoutForming(members) { return effects.append(.callEnded(id, outcome)) }
         formation = Formation(
-            members: members, isInitiator: members.first?.id == member.id, nonce: times.random.next(),
+            members: members, calls: [id], isInitiator: members.first?.id == member.id, nonce: times.random.next(),
             answers: [member], versions: knownVersions)
         effects.append(.membershipChanged)
         if formation?.isInitiator == true { askUnanswered() }
         formIfAllAnswered()
         if formation?.forming == nil { times.formation = now + 10 * options.heartbeatInterval }
+    }
+
+    /// Returns the outcome of a call that cannot begin a formation; nil if it can.
+    private func outcomeWithoutForming(_ members: [FormationMember]) -> CallOutcome? {
+        if formation != nil { return .failed("this node takes part already in forming a cluster of other members") }
+        if let cluster = hard.cluster, !membership.isEmpty {
+            // A program names the first members each time it starts, and the members may have changed since.
+            return members.contains { $0.id == member.id } ? .formed(cluster) : .failed(alreadyFormed(cluster))
+        }
+        if let cluster = hard.cluster, let wayToBeginAnew {
+            return .failed(
+                "this node lost the data that it had in cluster \(cluster), and waits for that cluster to "
+                    + "take it in; \(wayToBeginAnew)")
+        }
+        return formationProblem(members).map { .failed("cannot form a cluster: \($0)") }
+    }
+
+    /// Ends a call whose caller no longer waits. The formation goes on.
+    mutating func giveUpBootstrap(_ id: CallID) {
+        guard let position = formation?.calls.firstIndex(of: id) else { return }
+        formation?.calls.remove(at: position)
+        effects.append(.callEnded(id, .unknown("the call to form the cluster was cancelled: it may be formed yet")))
+    }
+
+    /// Ends the formation, and the calls that wait for it.
+    private mutating func endFormation(with outcome: CallOutcome) {
+        for id in formation?.calls ?? [] { effects.append(.callEnded(id, outcome)) }
+        formation = nil
+        times.formation = .distantFuture
     }
 
     private func formationProblem(_ members: [FormationMember]) -> String? {
@@ -89,7 +98,6 @@ extension RaftEngine {
         if formation.isInitiator, formation.reported != formation.missing {
             self.formation?.reported = formation.missing
             effects.append(.trace(.formationWaiting(formation.missing)))
-            effects.append(.formation(.waiting(for: formation.missing)))
         }
     }
 
@@ -190,11 +198,10 @@ extension RaftEngine {
         isIdentityUnannounced = false
         effects.append(.identityChanged)
         guard let formation, let cluster = formation.forming else { return }
-        self.formation = nil
         effects.append(.trace(.clusterFormed(cluster)))
         effects.append(.trace(.configurationAdopted(effective.id, membership)))
         effects.append(.membershipChanged)
-        effects.append(.formation(.formed(cluster)))
+        endFormation(with: .formed(cluster))
         times.election = now
     }
 
@@ -226,16 +233,12 @@ extension RaftEngine {
     /// with other members.
     mutating func endFormation(_ cluster: ClusterID) {
         guard let formation, formation.forming == nil else { return }
-        self.formation = nil
-        times.formation = .distantFuture
-        effects.append(.formation(.formed(cluster)))
+        endFormation(with: .formed(cluster))
     }
 
     private mutating func refuseFormation(_ reason: String) {
-        formation = nil
-        times.formation = .distantFuture
         effects.append(.trace(.formationRefused(reason)))
-        effects.append(.formation(.refused(reason)))
+        endFormation(with: .failed(reason))
         effects.append(.membershipChanged)
     }
 

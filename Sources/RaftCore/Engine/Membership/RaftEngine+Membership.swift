@@ -5,7 +5,7 @@ import RaftMembership
 extension RaftEngine {
     mutating func change(_ id: CallID, _ request: ChangeRequest) {
         guard role == .leader else {
-            effects.append(.changeEnded(id, .rejected(rejection)))
+            effects.append(.callEnded(id, .rejected(rejection)))
             return
         }
         // A change that only waits for learners is replaced by a new one, so that a slow learner does not block other
@@ -15,15 +15,15 @@ extension RaftEngine {
         let isUncommitted = configurations.count > 1 && commitIndex >= termStart
         if isOpen || isUncommitted || membership.isJoint {
             effects.append(
-                .changeEnded(id, .refused("another change of membership is under way: try again when it is done")))
+                .callEnded(id, .failed("another change of membership is under way: try again when it is done")))
             return
         }
         if let transfer {
-            effects.append(.changeEnded(id, .rejected(.transferring(transfer.target))))
+            effects.append(.callEnded(id, .rejected(.transferring(transfer.target))))
             return
         }
         if let refusal = request.refusal(inEffect: effective.id) {
-            effects.append(.changeEnded(id, .refused(refusal)))
+            effects.append(.callEnded(id, .failed(refusal)))
             return
         }
         let unanswered = Membership.newMembers(in: request.changes).filter { newcomer in
@@ -37,7 +37,7 @@ extension RaftEngine {
                 request.known.first { $0.id == id }?.incarnation ?? Incarnation(maximumWireValue - 1)
             }
         } catch {
-            effects.append(.changeEnded(id, .refused(error.description)))
+            effects.append(.callEnded(id, .failed(error.description)))
             return
         }
         failChange("another change came while this one waited for learners to catch up")
@@ -63,9 +63,9 @@ extension RaftEngine {
 
     /// Ends a change whose caller no longer waits, so that other changes can start. Steps that were appended are still
     /// completed (rule M3).
-    mutating func giveUpChange(_ token: UInt64) {
-        guard let pending = change, token != 0, pending.request.token == token, !pending.hasAppended else { return }
-        endChange(.refused("the caller has given it up"))
+    mutating func giveUpChange(_ id: CallID) {
+        guard let pending = change, pending.id == id, !pending.hasAppended else { return }
+        endChange(.failed("the caller has given it up"))
     }
 
     /// The reason why this node rejects calls that only a leader can serve.
@@ -111,14 +111,14 @@ extension RaftEngine {
             pending.unanswered.contains(where: { $0.id == sender.id })
         else { return }
         if let cluster = answer.cluster, cluster != hard.cluster {
-            endChange(.refused("node \(sender.id) belongs to cluster \(cluster) already"))
+            endChange(.failed("node \(sender.id) belongs to cluster \(cluster) already"))
             return
         }
         let isWitness = pending.request.changes.contains { change in
             if case .add(sender.id, _, .witness) = change.operation { true } else { false }
         }
         if let obstacle = obstacle(toAdding: sender.id, with: answer.versions, isWitness: isWitness) {
-            endChange(.refused(obstacle))
+            endChange(.failed(obstacle))
             return
         }
         leadership.change?.unanswered.removeAll { $0.id == sender.id }
@@ -132,7 +132,7 @@ extension RaftEngine {
         lookAtChangeAgain()
         if let silent = pending.unanswered.first {
             guard now < times.newMembers else {
-                endChange(.refused(Self.silenceReason(silent, pending)))
+                endChange(.failed(Self.silenceReason(silent, pending)))
                 return
             }
             askNewcomers()
@@ -219,12 +219,12 @@ extension RaftEngine {
     private mutating func takeGoal(of pending: PendingChange) -> Membership? {
         // The configuration may have changed while new members answered.
         if let refusal = pending.request.refusal(inEffect: effective.id) {
-            endChange(.refused(refusal))
+            endChange(.failed(refusal))
             return nil
         }
         if pending.request.changes.contains(.raiseVersion) {
             if let obstacle = obstacle(toRaisingVersionsBy: pending.request.changes) {
-                endChange(.refused(obstacle))
+                endChange(.failed(obstacle))
                 return nil
             }
             var goal = membership
@@ -236,7 +236,7 @@ extension RaftEngine {
                 pending.answers.last { $0.id == id }?.incarnation ?? .unknown
             }
         } catch {
-            endChange(.refused(error.description))
+            endChange(.failed(error.description))
             return nil
         }
     }
@@ -266,7 +266,7 @@ extension RaftEngine {
                 guard let next = try? promoting([record.member.id]) else { continue }
                 return append(next)
             }
-            effects.append(.trace(.changeEnded(.refused("who has caught up stays a learner for now: \(error)"))))
+            effects.append(.trace(.changeEnded(.failed("who has caught up stays a learner for now: \(error)"))))
         }
     }
 
@@ -336,7 +336,7 @@ extension RaftEngine {
     private mutating func failChange(_ reason: String) {
         guard let pending = change else { return }
         guard pending.hasAppended else {
-            endChange(.refused(reason))
+            endChange(.failed(reason))
             return
         }
         let asked = membership.members.filter(\.promoteWhenCaughtUp).map { "node \($0.member.id)" }
@@ -345,17 +345,17 @@ extension RaftEngine {
     }
 
     /// Ends the call with `nothingAppended` if nothing was appended for it, and as unknown otherwise.
-    mutating func endChange(_ nothingAppended: ChangeOutcome, orUnknown reason: String) {
+    mutating func endChange(_ nothingAppended: CallOutcome, orUnknown reason: String) {
         guard let pending = change else { return }
         endChange(pending.hasAppended ? .unknown(reason) : nothingAppended)
     }
 
-    private mutating func endChange(_ outcome: ChangeOutcome) {
+    private mutating func endChange(_ outcome: CallOutcome) {
         guard let pending = change else { return }
         leadership.change = nil
         times.change = .distantFuture
         effects.append(.trace(.changeEnded(outcome)))
-        effects.append(.changeEnded(pending.id, outcome))
+        effects.append(.callEnded(pending.id, outcome))
         if !Membership.newMembers(in: pending.request.changes).isEmpty { effects.append(.membershipChanged) }
     }
 }

@@ -101,7 +101,7 @@ extension RaftEngine {
                 write = persist(purgeThrough: position)
             }
             guard let write else {
-                effects.append(.snapshotEnded(id, .done(newest, purged: log.base.index)))
+                effects.append(.callEnded(id, .snapshotTaken(newest, purged: log.base.index)))
                 return
             }
             // The call ends when the write is durable.
@@ -110,12 +110,12 @@ extension RaftEngine {
             return
         }
         guard applySubmitted > .zero, !membership.isEmpty else {
-            effects.append(.snapshotEnded(id, .failed("there is nothing to take a snapshot of yet")))
+            effects.append(.callEnded(id, .failed("there is nothing to take a snapshot of yet")))
             return
         }
         guard knowsOwnCopy else {
             effects.append(
-                .snapshotEnded(
+                .callEnded(
                     id,
                     .failed(
                         "this node does not know yet whether it is a full member or a witness: "
@@ -123,11 +123,11 @@ extension RaftEngine {
             return
         }
         guard !snapshots.isImpossible else {
-            effects.append(.snapshotEnded(id, .failed("this machine or its storage takes no snapshots")))
+            effects.append(.callEnded(id, .failed("this machine or its storage takes no snapshots")))
             return
         }
         if let halt {
-            effects.append(.snapshotEnded(id, .failed(Self.noSnapshot(since: halt))))
+            effects.append(.callEnded(id, .failed(Self.noSnapshot(since: halt))))
             return
         }
         snapshots.calls.append(SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts))
@@ -216,7 +216,7 @@ extension RaftEngine {
                 call.write == nil && call.through <= newest.last.index
             }
             for call in snapshots.calls where isCovered(call) {
-                effects.append(.snapshotEnded(call.id, .done(newest, purged: log.base.index)))
+                effects.append(.callEnded(call.id, .snapshotTaken(newest, purged: log.base.index)))
             }
             snapshots.calls.removeAll(where: isCovered)
         }
@@ -228,14 +228,14 @@ extension RaftEngine {
         if snapshots.naming == write { snapshots.naming = nil }
         guard !snapshots.calls.isEmpty, let newest = snapshots.newest else { return }
         for call in snapshots.calls where call.write == write {
-            effects.append(.snapshotEnded(call.id, .done(newest, purged: log.base.index)))
+            effects.append(.callEnded(call.id, .snapshotTaken(newest, purged: log.base.index)))
         }
         snapshots.calls.removeAll { $0.write == write }
     }
 
     mutating func failSnapshotCalls(_ reason: String) {
         for call in snapshots.calls where call.write == nil {
-            effects.append(.snapshotEnded(call.id, .failed(reason)))
+            effects.append(.callEnded(call.id, .failed(reason)))
         }
         snapshots.calls.removeAll { $0.write == nil }
     }

@@ -100,10 +100,3 @@ package enum SnapshotResult: Hashable, Sendable {
         }
     }
 }
-
-/// The result of a call to take a snapshot or to compact the log.
-package enum SnapshotOutcome: Hashable, Sendable {
-    /// The snapshot is durable, and the log is purged up to and including the index `purged`.
-    case done(Snapshot, purged: LogIndex)
-    case failed(String)
-}
