@@ -80,7 +80,7 @@ table("Recovery", ["", "median", "lowest", "highest"], rows)
 limit = read("limit")[0]["limit"]
 table("Parts of the limit", ["", "time"], [[name, f"{limit[key]:,.0f}\u00a0µs"] for name, key in (
     ("one sync of a small write, on three nodes at the same time", "fdatasync_us"),
-    ("two syncs, one after the other, as LMDB needs without a journal", "paged_commit_us"),
+    ("two syncs, one after the other, as LMDB needs without a write-ahead log", "paged_commit_us"),
     ("a round trip between two processes over a Unix socket", "peer_round_trip_polling_us"),
     ("waking a thread", "wake_up_us"))])
 

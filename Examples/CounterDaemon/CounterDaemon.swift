@@ -1,4 +1,4 @@
-// A daemon with a machine of its own. To try it, write `node.yaml`:
+// A daemon with a state machine of its own. To try it, write `node.yaml`:
 //
 //     node: { id: 1, data: data }
 //     clients: { listen: ["unix:client.sock"] }

@@ -10,7 +10,7 @@ struct Response: Sendable {
     var text: String
 }
 
-/// Answers HTTP requests of this machine. When the process is to stop, it finishes the requests under way.
+/// Answers HTTP requests of this host. When the process is to stop, it finishes the requests under way.
 struct HTTPServer: Service {
     private typealias Connection = NIOAsyncChannel<Request, HTTPServerResponsePart>
 

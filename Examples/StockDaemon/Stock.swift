@@ -1,6 +1,6 @@
 import RaftDaemon
 
-// A machine in three releases: the code of the guide "Changing a machine".
+// A state machine in three releases: the code of the guide "Changing a state machine".
 
 /// The first release.
 enum First {

@@ -1,6 +1,6 @@
 import RaftDaemon
 
-/// A daemon that can run each release of the machine. The setting `machine.module` chooses one.
+/// A daemon that can run each release of the state machine. The setting `machine.module` chooses one.
 @main struct StockDaemon: Daemon {
     static let modules: [RaftModule] = [
         .machine("first") { _ in First.Stock() },

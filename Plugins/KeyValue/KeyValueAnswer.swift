@@ -1,4 +1,4 @@
-/// The answer of the key-value machine to a query.
+/// The answer of the key-value state machine to a query.
 ///
 /// ## Format, version 1
 ///

@@ -1,4 +1,4 @@
-/// The entries of a machine at one moment, in byte order of their keys.
+/// The entries of a state machine at one moment, in byte order of their keys.
 public struct KeyValueEntries: Sequence, Sendable {
     let tree: PersistentTree<[UInt8]>
 

@@ -89,7 +89,7 @@ struct KeyValueReader {
 
     mutating func readBool() throws(KeyValueCodingError) -> Bool {
         let byte: UInt8 = try read()
-        guard byte < 2 else { throw .malformed("holds neither yes nor no at byte \(offset - 1)") }
+        guard byte < 2 else { throw .malformed("has an invalid Boolean at byte \(offset - 1)") }
         return byte == 1
     }
 

@@ -10,8 +10,8 @@ extension KeyValueMachine: StateMachine {
     /// Returns a `KeyValueSnapshot`, which costs one reference.
     public func snapshot() -> (any SnapshotView)? { KeyValueSnapshot(tree: tree, restoration: restoration) }
 
-    /// Replaces all keys. Frees the old ones first, so that memory is never needed for both. After an error the machine
-    /// is empty.
+    /// Replaces all keys. Frees the old ones first, so that memory is never needed for both. After an error the state
+    /// machine is empty.
     /// - Throws: `StorageError` for a body that is not in the format of `KeyValueSnapshot`, or the error that the
     ///   source throws.
     public mutating func restore(from source: SnapshotSource) throws {

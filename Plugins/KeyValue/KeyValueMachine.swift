@@ -1,15 +1,16 @@
 /// An ordered map from keys to values, both of bytes, as a replicated state machine.
 ///
-/// The machine is a value type: equal commands give equal outputs and states on every node. A copy costs one reference.
-/// Another thread may read it while the machine changes, and the next write copies only the path to one leaf.
+/// The state machine is a value type: equal commands give equal outputs and states on every node. A copy costs one
+/// reference. Another thread may read it while the state machine changes, and the next write copies only the path to
+/// one leaf.
 public struct KeyValueMachine: Sendable {
     var tree = PersistentTree<[UInt8]>()
     var restoration = KeyValueRestoration()
 
-    /// Creates a machine without keys.
+    /// Creates a state machine without keys.
     public init() {}
 
-    /// Creates a machine with these entries. If a key occurs twice, the later value is used.
+    /// Creates a state machine with these entries. If a key occurs twice, the later value is used.
     public init(entries: some Sequence<KeyValueEntry>) {
         for entry in entries { tree.updateValue(entry.value, forKey: ByteKey(entry.key)) }
     }
@@ -17,7 +18,7 @@ public struct KeyValueMachine: Sendable {
     /// The number of keys.
     public var count: Int { tree.count }
 
-    /// All entries in the order of the keys. Later changes of the machine have no effect on them.
+    /// All entries in the order of the keys. Later changes of the state machine have no effect on them.
     public var entries: KeyValueEntries { KeyValueEntries(tree: tree) }
 
     /// Applies a command.

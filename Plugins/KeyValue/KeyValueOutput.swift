@@ -1,4 +1,4 @@
-/// The output of a command of the key-value machine.
+/// The output of a command of the key-value state machine.
 ///
 /// ## Format, version 1
 ///

@@ -1,4 +1,4 @@
-/// A query to the key-value machine.
+/// A query to the key-value state machine.
 ///
 /// ## Format, version 1
 ///

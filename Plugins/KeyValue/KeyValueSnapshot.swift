@@ -1,6 +1,6 @@
 public import RaftCore
 
-/// A snapshot of the key-value machine, which writes its keys and values as the body.
+/// A snapshot of the key-value state machine, which writes its keys and values as the body.
 ///
 /// Taking a snapshot costs one reference, whatever the size of the state. Writing and restoring need no memory beyond
 /// the state itself. Measured with 1,048,576 keys and values of 1 KiB (1,158 MiB) in a release build: written in 1.4 s
@@ -24,8 +24,8 @@ public import RaftCore
 ///
 /// ## Format, version 2
 ///
-/// Written by a machine that remembers a restore (see `KeyValueRestoration`). Has another version byte, and after the
-/// last entry:
+/// Written by a state machine that remembers a restore (see `KeyValueRestoration`). Has another version byte, and after
+/// the last entry:
 ///
 /// | bytes | |
 /// |---|---|
@@ -113,7 +113,7 @@ public struct KeyValueSnapshot: SnapshotView {
     private static func readTree(_ source: SnapshotSource) throws -> Tree {
         let count: UInt64 = try source.read()
         guard count <= source.remaining / leastEntryBytes else {
-            throw StorageError(.damaged, "\(count) entries cannot be in the snapshot's \(source.remaining) bytes")
+            throw StorageError(.damaged, "\(count) entries do not fit into the snapshot's \(source.remaining) bytes")
         }
         var builder = Tree.Builder()
         for number in 0..<count {

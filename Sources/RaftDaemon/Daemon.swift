@@ -21,7 +21,8 @@ public protocol Daemon {
     static var version: String { get }
 
     /// The modules that the settings choose from, beside those that every daemon has: the storages `lmdb` and `memory`,
-    /// the transport `unix`, and the trace sinks `journald`, `stderr` and `json`. The first machine is the default.
+    /// the transport `unix`, and the trace sinks `journald`, `stderr` and `json`. The first state machine is the
+    /// default.
     static var modules: [RaftModule] { get }
 }
 

@@ -139,7 +139,7 @@ public final class RecordFile: Sendable {
             count = try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: 0)
         }
         guard bytes.count >= headerSize, bytes.starts(with: magic) else {
-            throw damaged(path, "it does not begin like a file of records")
+            throw damaged(path, "it has no valid header")
         }
         guard bytes[magic.count..<endOffset].elementsEqual(version) else {
             throw StorageError(.tooNew, "\(path) was written by a newer release: upgrade this node")
@@ -151,7 +151,7 @@ public final class RecordFile: Sendable {
                 end += frameSize + record.count
             }
             let known = max(knownEnd(bytes), headerSize)
-            guard end >= known else { throw damaged(path, "the record at byte \(end) was changed") }
+            guard end >= known else { throw damaged(path, "the record at byte \(end) is corrupt") }
             // The previous process may have failed to sync these bytes. The system still returns them, but only bytes
             // that are written again reach the disk with the next sync (rule D2).
             try file.write(UnsafeRawBufferPointer(rebasing: bytes[known..<end]), at: UInt64(known))

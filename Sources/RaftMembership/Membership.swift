@@ -40,7 +40,7 @@ public struct Membership: Hashable, Sendable {
     package private(set) var highestIncarnations: [Member]
     /// The versions that every member knows and that the cluster therefore uses (rules C10, L13).
     package var versions: Versions
-    /// The version of the machine that the cluster uses. It never falls (rule C10).
+    /// The version of the state machine that the cluster uses. It never falls (rule C10).
     public var machineVersion: Int { versions.machine }
 
     /// The maximum number of ids in a configuration, including those of former members.

@@ -135,12 +135,12 @@ private struct MembershipDraft {
             try add(Member(id: id, incarnation: incarnation(id)), addresses: addresses, as: kind)
         case .promote(let id):
             let at = try position(of: id)
-            guard !voters.contains(id) else { throw MembershipChangeRefused("node \(id) votes already") }
+            guard !voters.contains(id) else { throw MembershipChangeRefused("node \(id) is already a voter") }
             records[at].promoteWhenCaughtUp = false
             voters.append(id)
         case .demote(let id):
             let at = try position(of: id)
-            guard voters.contains(id) else { throw MembershipChangeRefused("node \(id) does not vote") }
+            guard voters.contains(id) else { throw MembershipChangeRefused("node \(id) is not a voter") }
             records[at].promoteWhenCaughtUp = false
             voters.removeAll { $0 == id }
         case .remove(let id):

@@ -1,7 +1,7 @@
 /// A thread that calls functions at given times.
 ///
 /// Times are ``MonotonicClock`` nanoseconds. A timer never fires early. It can fire late by the time that the scheduler
-/// needs. If the machine was suspended, a timer can be late by the part of the wait that was left when the suspension
+/// needs. If the host was suspended, a timer can be late by the part of the wait that was left when the suspension
 /// began.
 ///
 /// All methods can be called from any thread, also from a timer's function.

@@ -2,12 +2,12 @@ internal import Glibc
 
 /// The clock for deadlines and leases (`CLOCK_BOOTTIME`).
 ///
-/// It never goes back and cannot be set. It also counts the time while the machine is suspended, so that leases expire
+/// It never goes back and cannot be set. It also counts the time while the host is suspended, so that leases expire
 /// during a suspension.
 package enum MonotonicClock {
-    /// Returns the nanoseconds since the machine started. Can be called from any thread.
+    /// Returns the nanoseconds since the host started. Can be called from any thread.
     ///
-    /// Only values of processes on the same machine can be compared.
+    /// Only values of processes on the same host can be compared.
     package static func nanoseconds() -> UInt64 {
         read(CLOCK_BOOTTIME)
     }

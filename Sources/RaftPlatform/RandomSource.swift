@@ -4,7 +4,7 @@ internal import Glibc
 package enum RandomSource {
     /// Returns 64 random bits. Can be called from any thread.
     ///
-    /// Blocks only if the kernel has not collected enough randomness since the machine started.
+    /// Blocks only if the kernel has not collected enough randomness since the host started.
     package static func next() -> UInt64 {
         var value: UInt64 = 0
         // getentropy calls getrandom(2), and repeats the call after a signal.

@@ -12,8 +12,8 @@ public struct LMDBOptions: Sendable {
     /// The disk space allocated ahead, in bytes. Log entries may not use it, so that a full disk still has room for
     /// hard states and purging (rule D4). It is never more than a sixteenth of the file system. Zero disables it.
     public var reserve = 64 << 20
-    /// The size of the journal, in bytes, but at most a 32nd of the disk. With a journal, a commit costs one sync
-    /// instead of two. Zero for none.
+    /// The size of the write-ahead log, in bytes, but at most a 32nd of the disk. With a write-ahead log, a commit
+    /// costs one sync instead of two. Zero for none.
     public var writeAheadLogBytes = 16 << 20
     /// The maximum number of Raft groups in the environment.
     public var maximumGroups = 64
@@ -36,11 +36,11 @@ public struct LMDBOptions: Sendable {
     /// The rule that this storage breaks on purpose. None except in test builds.
     var broken = MutationSwitch()
 
-    /// The number of commits after which the committing thread copies them from the journal, so that tests are
+    /// The number of commits after which the committing thread copies them from the write-ahead log, so that tests are
     /// deterministic. When nil, a thread copies.
     var copyStep: UInt64?
 
-    /// Returns the number of blocks of a journal in `directory`, or 0 for none.
+    /// Returns the number of blocks of a write-ahead log in `directory`, or 0 for none.
     func writeAheadLogBlocks(in directory: DataDirectory) -> Int {
         guard writeAheadLogBytes > 0 else { return 0 }
         var system = statvfs()

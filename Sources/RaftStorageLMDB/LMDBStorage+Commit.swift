@@ -11,9 +11,9 @@ extension LMDBStorage {
         try commit(batches, noting: nil)
     }
 
-    /// Commits `batches` that were in the journal.
+    /// Commits `batches` that were in the write-ahead log.
     /// - Parameters:
-    ///   - note: Which records of the journal are in the environment after this commit (rule D9).
+    ///   - note: Which records of the write-ahead log are in the environment after this commit (rule D9).
     ///   - isPromised: Whether the batches were accepted before, and must find room.
     func commit(_ batches: [StorageBatch], noting note: WriteAheadLogNote?, isPromised: Bool = false) throws {
         // The log is shortest now, and the body of the snapshot before the last is gone.

@@ -72,14 +72,14 @@ extension LMDBStorage {
             disk.withLock { $0 = allocated }
             tracer.info(
                 .storageCompacted,
-                "\(old.path) was written anew: \(next.usedBytes) bytes are in use instead of \(old.usedBytes)",
+                "\(old.path) was compacted: \(next.usedBytes) bytes are in use instead of \(old.usedBytes)",
                 fields: [.path(old.path), .bytes(UInt64(next.usedBytes))])
         } catch {
             // It is unknown which file the next start will find, so nothing may be written to either.
             if isRenamed { throw fail(with: StorageError(.io, "\(error)")) }
             try? directory.remove(directory.fresh)
             tracer.info(
-                .storageCompacted, "\(old.path) could not be written anew, and stays in use: \(error)",
+                .storageCompacted, "\(old.path) could not be compacted, and stays in use: \(error)",
                 fields: [.path(old.path), .reason("\(error)")])
         }
     }

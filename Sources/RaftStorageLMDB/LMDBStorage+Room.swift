@@ -152,7 +152,7 @@ extension LMDBStorage {
         StorageError(
             .full,
             """
-            \(environment.path) has no room left: \(environment.usedBytes) bytes are in use, it may have \
+            \(environment.path) is full: \(environment.usedBytes) bytes are in use, and the limit is \
             \(options.maximumMapSize)
             """)
     }

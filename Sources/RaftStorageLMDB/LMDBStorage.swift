@@ -45,7 +45,7 @@ final class LMDBStorage: CompleteStorage {
     let nextCompaction = Mutex(ContinuousClock.now)
     /// Whether the last commit has purged entries.
     let hasPurged = Atomic(false)
-    /// The note about the journal that was there at the start.
+    /// The note about the write-ahead log that was there at the start.
     let writeAheadLogNote: WriteAheadLogNote?
     /// Whether the environment is a verified copy, because a write to the former one had failed.
     let wasRepaired: Bool
@@ -164,8 +164,8 @@ final class LMDBStorage: CompleteStorage {
         let failure = StorageError(
             error.code,
             """
-            \(error.message); nothing more is written: see to the disk and restart the node, which then verifies all \
-            that is there
+            \(error.message); the storage accepts no more writes: check the disk and restart the node, which then \
+            verifies all data
             """)
         let environment = state.withLock { state in
             state.failure = failure

@@ -49,7 +49,7 @@
             }
         }
 
-        /// Returns the bytes in lines of Base64, as in the format PEM.
+        /// Returns the bytes in lines of Base64, as in PEM format.
         private static func base64(_ bytes: [UInt8]) -> String {
             let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/")
             var text = ""

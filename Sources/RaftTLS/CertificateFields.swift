@@ -121,15 +121,21 @@
                 return "has a type of key that TLS cannot use: issue it for a key of the type P-256, P-384, P-521, "
                     + "Ed25519 or RSA"
             }
-            if hasUnknownCriticalExtension { return "has an unknown critical extension: issue it without that" }
-            if requiresPolicy { return "has the constraint requireExplicitPolicy: issue it without that" }
+            if hasUnknownCriticalExtension {
+                return "has an unknown critical extension: issue a certificate without it"
+            }
+            if requiresPolicy { return "has the constraint requireExplicitPolicy: issue a certificate without it" }
             if !isLeaf, !isAuthority { return "may not sign certificates: issue it with CA:true and keyCertSign" }
-            if isLeaf, !allows(keyUsage: 0x80) { return "lacks the key usage digitalSignature: issue it with that" }
+            if isLeaf, !allows(keyUsage: 0x80) {
+                return "lacks the key usage digitalSignature: issue a certificate that has it"
+            }
             let purpose: ArraySlice<UInt8> = [0x2B, 6, 1, 5, 5, 7, 3, forServer ? 1 : 2]
             if let purposes = extensions[.extendedKeyUsage],
                 !purposes.children.contains(where: { $0.content == purpose })
             {
-                return "lacks the extended key usage \(forServer ? "serverAuth" : "clientAuth"): issue it with that"
+                return
+                    "lacks the extended key usage \(forServer ? "serverAuth" : "clientAuth"): issue a certificate that "
+                    + "has it"
             }
             return nil
         }

@@ -35,7 +35,7 @@ struct Expiry: Hashable, Sendable {
         var gap: String? {
             guard !authorities.certificates.contains(top) else { return nil }
             return objection(
-                to: top, "spells the name of its issuer in another way than \(authorities.file): issue it again")
+                to: top, "encodes the name of its issuer differently from \(authorities.file): issue it again")
         }
 
         /// An objection if an intermediate authority cannot be used by clients, or nil. A trial without the private key

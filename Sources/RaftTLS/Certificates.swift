@@ -11,7 +11,7 @@ import Synchronization
 /// `maximumAge` has passed. Each connection ends when a certificate of one of its ends expires, also that of an
 /// authority, or when a key of the other end is revoked.
 ///
-/// Records in the journal that certificates were replaced or cannot be loaded, and 30, 7 and 1 days before a
+/// Logs that certificates were replaced or cannot be loaded, and 30, 7 and 1 days before a
 /// certificate expires that is in use. May be used from any thread.
 package final class Certificates: Sendable {
     private struct State {
@@ -114,7 +114,8 @@ package final class Certificates: Sendable {
         throws(TransportError)
     {
         guard loaded.identity != owner else { return }
-        throw TransportError("certificate \(files.certificate) belongs to \(loaded.identity): use the one of \(owner)")
+        throw TransportError(
+            "certificate \(files.certificate) belongs to \(loaded.identity): use the certificate of \(owner)")
     }
 
     /// Loads the files if they have changed, for example after SIGHUP. Reads files, so do not call it on an event loop.

@@ -9,7 +9,7 @@ package enum CertifiedIdentity: Hashable, Sendable {
 
     /// Reads a URI. Nil if it does not name an owner.
     package init?(uri: String) {
-        // A longer one is not a name. Unknown processes can send it, and it would be written to the journal.
+        // A longer one is not a name. Unknown processes can send it, and it would be logged.
         guard uri.hasPrefix(Self.scheme), uri.utf8.count <= 512 else { return nil }
         let parts = uri.dropFirst(Self.scheme.count).split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 3, let cluster = Self.decode(parts[0]), !cluster.isEmpty else { return nil }

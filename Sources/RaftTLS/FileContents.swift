@@ -14,7 +14,7 @@ struct FileContents: Equatable, Sendable {
     init(_ files: TLSFiles, withKey: Bool = true) throws(TransportError) {
         certificate = try Self.read(files.certificate, "certificate")
         key = withKey ? try Self.read(files.key, "private key") : nil
-        authorities = try Self.read(files.authorities, "file of authorities")
+        authorities = try Self.read(files.authorities, "CA file")
     }
 
     private static func read(_ path: String, _ kind: String) throws(TransportError) -> [UInt8] {

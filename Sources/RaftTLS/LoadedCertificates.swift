@@ -24,11 +24,11 @@ import RaftCore
         init(_ files: TLSFiles, _ contents: FileContents, at now: Int64) throws(TransportError) {
             let chain = try Self.parse(contents.certificate, else: "\(files.certificate) has no valid certificate")
             var trusted = try Self.parse(
-                contents.authorities, else: "\(files.authorities) has no valid certificates of authorities")
+                contents.authorities, else: "\(files.authorities) has no valid CA certificate")
             guard let leaf = chain.first, let identity = leaf.identity else {
                 throw TransportError(
                     chain.contains { $0.identity != nil }
-                        ? "\(files.certificate) does not begin with its owner's certificate: put authorities after it"
+                        ? "\(files.certificate) does not begin with the leaf certificate: put CA certificates after it"
                         : "certificate \(files.certificate) does not name its owner: issue it with one alternative "
                             + "name such as URI:raft://CLUSTER/members/1 or URI:raft://CLUSTER/clients/write")
             }
@@ -110,7 +110,7 @@ import RaftCore
         private static func parse(_ bytes: [UInt8], else problem: String) throws(TransportError) -> [CertificateFields]
         {
             guard let certificates = try? NIOSSLCertificate.fromPEMBytes(bytes) else {
-                throw TransportError("\(problem): write it in the format PEM")
+                throw TransportError("\(problem): write it in PEM format")
             }
             return certificates.map { CertificateFields($0) }
         }
@@ -121,7 +121,7 @@ import RaftCore
             throw TransportError(
                 String(decoding: bytes, as: UTF8.self).contains("ENCRYPTED")
                     ? "private key \(file) has a password: remove it with openssl pkey"
-                    : "\(file) has no valid private key: write it in the format PEM")
+                    : "\(file) has no valid private key: write it in PEM format")
         }
 
         /// The algorithms of all usable keys. By default, BoringSSL signs with P-521 and Ed25519, but refuses them.

@@ -26,24 +26,25 @@
             if isCode("NO_COMMON_SIGNATURE_ALGORITHMS") {
                 return "has a key that is too short for TLS 1.3: issue it for an RSA key of 2048 bits or more"
             }
-            return "fails in a handshake of TLS with itself (\(code ?? EscapedText.line(codes))): issue it again"
+            return "fails a test TLS handshake (\(code ?? EscapedText.line(codes))): issue it again"
         }
 
         /// Returns the reason as the end of a sentence about the other process, such as “has no certificate”.
         func reason(at certificates: Certificates) -> String {
             let files = certificates.files
             let own = "the certificate of \(certificates.identity), \(files.certificate)"
-            if isCode("EOF during handshake") { return "closed the connection during the handshake of TLS" }
+            if isCode("EOF during handshake") { return "closed the connection during the TLS handshake" }
             if isCode("PEER_DID_NOT_RETURN_A_CERTIFICATE") {
-                return "has no certificate: use one there that an authority in \(files.authorities) has issued"
+                return "has no certificate: give it one that a certificate authority in \(files.authorities) has issued"
             }
             if isCode("ALERT_CERTIFICATE_EXPIRED") {
                 return "refuses \(own): it or its authority has expired or is not valid yet, so replace that one or "
                     + "check the clocks"
             }
             if isCode("ALERT_UNKNOWN_CA") {
-                return "refuses \(own): it does not know the authority, so add that to its authorities, or replace the "
-                    + "certificate"
+                return
+                    "refuses \(own): it does not trust the certificate authority, so add that to its CA file, or "
+                    + "replace the certificate"
             }
             if isCode("ALERT_UNSUPPORTED_CERTIFICATE") {
                 return
@@ -53,10 +54,12 @@
                 return "does not accept the type of key in \(own): update that program, or use a key of the type P-256"
             }
             if isCode("UNSUPPORTED_PROTOCOL", "ALERT_PROTOCOL_VERSION") { return "does not speak TLS 1.3: update it" }
-            if isCode("WRONG_VERSION_NUMBER", "HTTP_REQUEST") { return "does not use TLS: set certificates there too" }
+            if isCode("WRONG_VERSION_NUMBER", "HTTP_REQUEST") {
+                return "does not use TLS: configure certificates there too"
+            }
             return isCode("_ALERT_")
-                ? "has ended TLS with \(code ?? "an alert"): its journal may say why"
-                : "does not follow the protocol TLS: \(code ?? EscapedText.line(codes))"
+                ? "has ended TLS with \(code ?? "an alert"): its log may say why"
+                : "violates the TLS protocol: \(code ?? EscapedText.line(codes))"
         }
     }
 #endif

@@ -52,10 +52,10 @@
             if let address = context.remoteAddress?.ipAddress { other = address }
             // Cancelled at the end at the latest.
             schedule(context, in: TimeAmount(listener?.timeout ?? .seconds(5))) { [self] in
-                fail(context, "has not completed the handshake of TLS in time")
+                fail(context, "has not completed the TLS handshake in time")
             }
             listener?.handshakes.append(self) { [self] in
-                fail(context, "was too slow with the handshake of TLS, and there were too many others")
+                fail(context, "was too slow with the TLS handshake, and too many other handshakes were waiting")
             }
             context.fireChannelActive()
         }
@@ -77,7 +77,7 @@
             var path = verification.path(of: certificate)
             if path.gap != nil, !verification.hasVerified {
                 guard let earlier = certificates.lastPath(of: certificate) else {
-                    return fail(context, "has resumed a connection that this process does not know: connect again")
+                    return fail(context, "tried to resume a TLS session that this process does not know: connect again")
                 }
                 path = earlier
             }
@@ -107,9 +107,9 @@
 
         private func objection(to identity: CertifiedIdentity) -> String? {
             let cluster = certificates.identity.cluster
-            if identity.cluster != cluster { return "use one of this cluster, “\(cluster)”" }
+            if identity.cluster != cluster { return "use a certificate of this cluster, “\(cluster)”" }
             if let listener { return listener.admit(identity) }
-            return identity.member == nil ? "use the one of a member there" : nil
+            return identity.member == nil ? "use a member's certificate there" : nil
         }
 
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -139,8 +139,8 @@
             if phase == .open, !hasRead, listener == nil {
                 fail(
                     context,
-                    "closed the connection after the handshake of TLS: it may refuse the certificate of "
-                        + "\(certificates.identity), and its journal says why")
+                    "closed the connection after the TLS handshake: it may refuse the certificate of "
+                        + "\(certificates.identity), and its log says why")
             }
             ended()
             context.fireChannelInactive()

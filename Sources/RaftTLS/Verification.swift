@@ -105,7 +105,7 @@
                     return path.objection(to: issuer, defect)
                 }
                 if refused != path.leaf, refused.limitsPathLength, refusal.accepted.isEmpty {
-                    return which("allows fewer authorities below it: issue it with a greater pathlen")
+                    return which("allows too few intermediate authorities: issue it with a greater pathlen")
                 }
             } else if namesakes.contains(where: { refused.namesKey(of: $0) }) {
                 return otherSerial

@@ -1,6 +1,6 @@
 /// A field of an event: a key and a value.
 ///
-/// Keys have lower-case words with dots, such as `raft.term`. In text a sink writes `term`, in the journal `RAFT_TERM`.
+/// Keys have lower-case words with dots, such as `raft.term`. In text a sink writes `term`, for journald `RAFT_TERM`.
 /// Scripts rely on the keys below, so do not change them.
 public struct TraceField: Sendable {
     public let key: String

@@ -39,7 +39,7 @@ public final class JournaldSink: TraceSink {
                 for event in events { write(event) }
                 return 0
             },
-            report: { write(.recordsDropped($0, because: "the journal was too slow", at: WallClock.nanoseconds())) })
+            report: { write(.recordsDropped($0, because: "journald was too slow", at: WallClock.nanoseconds())) })
         self.fallback = fallback
         self.flushLimit = flushLimit
     }

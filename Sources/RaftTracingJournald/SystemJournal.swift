@@ -4,7 +4,7 @@ internal import Glibc
     internal import CSystemd
 #endif
 
-/// The journal of this machine, accessed through libsystemd.
+/// The journal of this host, accessed through libsystemd.
 struct SystemJournal: JournalWriter {
     private static let socket = "/run/systemd/journal/socket"
 

@@ -2,7 +2,7 @@ package import RaftTracing
 
 /// An exporter that records each span as an event in a trace sink.
 ///
-/// In the journal, `journalctl TRACE_ID=…` finds all spans of a trace.
+/// With journald, `journalctl TRACE_ID=…` finds all spans of a trace.
 package struct SinkSpanExporter: SpanExporter {
     private let sink: any TraceSink
 

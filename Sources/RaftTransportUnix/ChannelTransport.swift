@@ -72,7 +72,7 @@ package final class ChannelTransport: Transport {
             Hello(identity: identity, expected: 0).encode().count + FrameLayout.minimumLength
                 <= FrameLayout.maximumHandshakeLength
         else {
-            throw TransportError("the cluster's name and the client addresses do not fit into a greeting of 4 KiB")
+            throw TransportError("the cluster's name and the client addresses exceed the handshake's limit of 4 KiB")
         }
         try (provider as? SocketChannels)?.checkCertificate(of: identity)
         onLoop { $0.start(identity: identity, receiver: receiver) }

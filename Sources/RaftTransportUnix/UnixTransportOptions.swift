@@ -1,7 +1,7 @@
 public import RaftCore
 package import RaftTLS
 
-/// Options of the transport over Unix domain sockets and TCP. The defaults suit a cluster on one machine.
+/// Options of the transport over Unix domain sockets and TCP. The defaults suit a cluster on one host.
 public struct UnixTransportOptions: Sendable {
     /// The files with which members prove their identity over TCP, and encrypt it. Needs the trait `TLS`.
     ///

@@ -5,8 +5,8 @@ import Testing
 
 @testable import StockDaemon
 
-/// The guide "Changing a machine".
-@Suite("A machine in three releases")
+/// The guide "Changing a state machine".
+@Suite("A state machine in three releases")
 struct ChangingMachinesTests {
     @Test("Each release conforms, also beside the release before it (C10)")
     func releases() async throws {

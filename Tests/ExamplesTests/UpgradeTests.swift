@@ -5,7 +5,8 @@ import Testing
 @testable import RaftTesting
 @testable import StockDaemon
 
-/// Rules C9 and C10 with the machine of the guide "Changing a machine", whose second release has a new command.
+/// Rules C9 and C10 with the state machine of the guide "Changing a state machine", whose second release has a new
+/// command.
 @Suite("A rolling upgrade in the simulator")
 struct UpgradeTests {
     @Test("New commands are taken as soon as all nodes have the new release, and the states stay equal (C9, C10)")
@@ -92,7 +93,7 @@ private final class UpgradeBench: @unchecked Sendable {
         cluster.core.nodes.compactMap { $0.process?.driver?.engine.committed.membership.machineVersion }
     }
 
-    /// The state of each machine after all commands.
+    /// The state of each state machine after all commands.
     func states() throws -> [[UInt8]] {
         try cluster.run(for: 5_000_000_000)
         let states = Shared<[[UInt8]]>([])

@@ -1,6 +1,6 @@
 import RaftDaemon
 
-/// The machine of `CounterDaemon` with a mistake: it crashes when the total becomes too large.
+/// The state machine of `CounterDaemon` with a mistake: it crashes when the total becomes too large.
 struct Counter: StateMachine, Codable {
     private(set) var total = 0
 

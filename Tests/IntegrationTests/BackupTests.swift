@@ -169,7 +169,7 @@ extension RealProcesses {
             let fresh = try ProcessCluster(size: 1)
             defer { fresh.tearDown() }
             for (bytes, words) in [
-                (whole.dropLast(1000), "cut short: it ends at byte \(whole.count - 1000)"),
+                (whole.dropLast(1000), "truncated: it ends at byte \(whole.count - 1000)"),
                 (flipped, "is damaged in chunk"), (Data("nothing of the kind".utf8), "is not a backup"),
             ] {
                 try Data(bytes).write(to: file)

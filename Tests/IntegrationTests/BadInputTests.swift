@@ -87,7 +87,7 @@ extension RealProcesses {
             let client = try cluster.client()
             for number in 1...200 { _ = try await client.put("key\(number)", String(repeating: "v", count: 400)) }
             await client.close()
-            // A killed process would leave the latest writes in the journal.
+            // A killed process would leave the latest writes in the write-ahead log.
             cluster.nodes[1]?.signal(SIGTERM)
             await cluster.nodes[1]?.waitForExit()
             let file = cluster.path("1/raft.mdb")

@@ -12,7 +12,7 @@ private enum PlainUser {
         return ["unshare", "--mount", "sh", "-c", script, volume] + program
     }
 
-    /// Whether this machine can run the tests. Only root may mount, and an unprivileged user must be able to run the
+    /// Whether this host can run the tests. Only root may mount, and an unprivileged user must be able to run the
     /// programs.
     static let canMount: Bool = {
         let process = Process()

@@ -5,7 +5,7 @@ import RaftCore
 import RaftMembership
 import Testing
 
-/// Tests that a command at which every machine crashes does not end the cluster.
+/// Tests that a command at which every state machine crashes does not end the cluster.
 extension RealProcesses {
     @Suite("A command that crashes real processes", .serialized)
     struct CrashingCommandTests {
@@ -15,7 +15,7 @@ extension RealProcesses {
             var isGood = false
             defer { cluster.tearDown(keepFiles: !isGood) }
             cluster.program = "FragileDaemon"
-            // Printing a backtrace would take seconds, and a busy machine must cause no elections.
+            // Printing a backtrace would take seconds, and a busy host must cause no elections.
             for id in cluster.ids {
                 cluster.environment[id] = ["SWIFT_BACKTRACE": "enable=no", "RAFTD_RAFT_ELECTION": "1s..2s"]
             }
@@ -26,7 +26,7 @@ extension RealProcesses {
             let lost = await #expect(throws: RaftError.self) { try await client.propose(BinaryCoder.encode(1)) }
             #expect(lost?.outcome == .unknown)
 
-            let halts: [RaftStatus.Halt] = try await poll("the machine of every node has halted", within: 120) {
+            let halts: [RaftStatus.Halt] = try await poll("the state machine of every node has halted", within: 120) {
                 // As a supervisor does.
                 for id in cluster.ids where cluster.nodes[id]?.isRunning == false { try cluster.start(id) }
                 var halts: [RaftStatus.Halt] = []
@@ -45,8 +45,8 @@ extension RealProcesses {
                 }
                 return areComplete ? true : nil
             }
-            // Until it has heard from all others, the leader looks for a node whose machine works.
-            _ = try await poll("the leader refuses commands because of its machine") {
+            // Until it has heard from all others, the leader looks for a node whose state machine works.
+            _ = try await poll("the leader refuses commands because of its state machine") {
                 let alone = try cluster.client([try await cluster.leader()], followsLeader: false)
                 let refused = await #expect(throws: RaftError.self) { try await alone.propose(BinaryCoder.encode(1)) }
                 await alone.close()
@@ -66,7 +66,7 @@ extension RealProcesses {
             let output = try await client.propose(BinaryCoder.encode(-1))
             let total = try output.withUnsafeBytes { try BinaryCoder.decode(Int.self, from: $0) }
             #expect(total == Int.max - 1)
-            _ = try await poll("every machine works") { () async throws -> Bool? in
+            _ = try await poll("every state machine works") { () async throws -> Bool? in
                 for id in cluster.ids {
                     guard let status = try await cluster.status(of: id), status.halt == nil,
                         status.appliedIndex > halts[0].index

@@ -88,7 +88,8 @@ extension RealProcesses {
             let unlucky = try bench.cluster.client([1], timeout: .seconds(5))
             var acknowledged = 10
             if onlyMeta {
-                // The journal has the write, so it is acknowledged, unless the copy of earlier ones has failed already.
+                // The write-ahead log has the write, so it is acknowledged, unless the copy of earlier ones has failed
+                // already.
                 if (try? await unlucky.put("key11", "11")) != nil { acknowledged += 1 }
             } else {
                 await #expect(throws: RaftError.self) { _ = try await unlucky.put("unlucky", "x") }

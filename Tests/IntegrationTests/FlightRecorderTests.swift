@@ -86,7 +86,7 @@ extension RealProcesses {
             for (arguments, word) in [
                 (["--merge", "/nowhere/1.trace"], "cannot read /nowhere/1.trace"),
                 (["--merge", cluster.path("1.yaml").path], "is not a flight recording"),
-                (["--level", "info", "--module", "nothing"] + endpoint, "there is no module “nothing”"),
+                (["--level", "info", "--module", "nothing"] + endpoint, "unknown module “nothing”"),
             ] {
                 let wrong = try await Ran.program("raftctl", ["trace"] + arguments)
                 #expect(wrong.code != 0 && wrong.complains(of: word), "\(wrong)")

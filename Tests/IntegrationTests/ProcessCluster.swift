@@ -16,14 +16,14 @@ final class ProcessCluster {
     /// The program that nodes run when they are started.
     var program: String
     private let isRelayed: Bool
-    /// The machine module of the processes that start from now on.
+    /// The state machine module of the processes that start from now on.
     private var machine: String
 
     /// Creates the files of a cluster.
     /// - Parameters:
     ///   - isRelayed: Whether members connect to each other at `memberAddress`, where a relay must forward the bytes.
     ///   - program: The daemon to run.
-    ///   - machine: The name of its machine module.
+    ///   - machine: The name of its state machine module.
     init(
         size: Int = 3, spares: Int = 0, isRelayed: Bool = false, program: String = "raftd", machine: String = "keyvalue"
     ) throws {
@@ -92,7 +92,7 @@ final class ProcessCluster {
             environment: environment[id] ?? [:])
     }
 
-    /// Stops a node and starts it with another machine module.
+    /// Stops a node and starts it with another state machine module.
     func restart(_ id: Int, machine: String) async throws {
         nodes[id]?.signal(SIGTERM)
         await nodes[id]?.waitForExit()

@@ -25,12 +25,12 @@ extension RealProcesses {
             }
         }
 
-        @Test("Every call succeeds under load, and a leader transfers leadership before it stops (T1, W1)")
+        @Test("Every call succeeds under load, and a leader hands over before it stops (T1, W1)")
         func rollingRestart() async throws {
             let cluster = try ProcessCluster()
             var isGood = false
             defer { cluster.tearDown(keepFiles: !isGood) }
-            // The timeout is so long that a busy machine does not cause further elections, after which calls would
+            // The timeout is so long that a busy host does not cause further elections, after which calls would
             // fail.
             for id in cluster.ids { cluster.environment[id] = ["RAFTD_RAFT_ELECTION": "1s..2s"] }
             try cluster.startAll()

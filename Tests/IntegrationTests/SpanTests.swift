@@ -30,7 +30,7 @@ extension RealProcesses {
             #expect(put.code == 0, "\(put)")
             let trace = try #require(put.error.firstMatch(of: /^trace ([0-9a-f]{32})\n/)).output.1
             let files = [own] + cluster.ids.map { cluster.path("\($0).spans").path }
-            let shown = try await poll("every machine has applied it") {
+            let shown = try await poll("every state machine has applied it") {
                 let shown = try await Ran.program("raftd", ["spans", "--trace", String(trace)] + files)
                 let index = shown.output.firstMatch(of: /raft\.serve index=(\d+) message=propose outcome/)?.output.1
                 let applied = shown.output.matches(of: /raft\.apply index=(\d+)/).map(\.output.1)
@@ -107,7 +107,7 @@ extension RealProcesses {
             let junk = cluster.path("junk").path
             try "{\n".write(toFile: junk, atomically: true, encoding: .utf8)
             let broken = try await Ran.program("raftd", ["spans", junk])
-            #expect(broken.code == 1 && broken.error.contains("has no spans in the format OTLP JSON"), "\(broken)")
+            #expect(broken.code == 1 && broken.error.contains("has no spans in OTLP JSON format"), "\(broken)")
             let unwritable = try await Ran.program("raftctl", endpoints + ["--spans", "/nowhere/x", "put", "a", "b"])
             #expect(
                 unwritable.code == 1 && unwritable.complains(of: "cannot write spans to /nowhere/x"), "\(unwritable)")

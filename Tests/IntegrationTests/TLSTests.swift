@@ -44,7 +44,7 @@
                         "RAFTD_TLS_KEY": certificates.path("member-\(id).key"),
                         "RAFTD_TLS_AUTHORITIES": certificates.path("authorities.pem"),
                         "RAFTD_TLS_MAXIMUM_AGE": "10s",
-                        // A busy machine causes no elections.
+                        // A busy host causes no elections.
                         "RAFTD_RAFT_ELECTION": "1s..2s",
                     ]
                 }

@@ -5,11 +5,12 @@ import RaftCore
 import RaftMembership
 import Testing
 
-/// Rules C9 and C10 with real processes. `StockDaemon` has the releases of the guide "Changing a machine" as modules.
+/// Rules C9 and C10 with real processes. `StockDaemon` has the releases of the guide "Changing a state machine" as
+/// modules.
 extension RealProcesses {
     @Suite("Rolling upgrades of real processes", .serialized)
     struct UpgradeTests {
-        /// A command of the machine's second release.
+        /// A command of the state machine's second release.
         private enum Command: Codable {
             case deliver(item: String, amount: Int)
             case setPrice(item: String, price: Int)
@@ -30,7 +31,7 @@ extension RealProcesses {
             }
         }
 
-        /// Starts the nodes again one after another, with this release of the machine.
+        /// Starts the nodes again one after another, with this release of the state machine.
         private func restart(_ ids: [Int], of cluster: ProcessCluster, machine: String) async throws {
             for id in ids {
                 try await cluster.restart(id, machine: machine)

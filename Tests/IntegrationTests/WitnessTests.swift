@@ -26,7 +26,7 @@ extension RealProcesses {
                     ran = try await Ran.program(
                         "raftctl", ["--endpoint", cluster.clientAddress(1), "member"] + arguments)
                     attempts += 1
-                    // One node of the quorum has just restarted. On a busy machine the leader may lose contact with it
+                    // One node of the quorum has just restarted. On a busy host the leader may lose contact with it
                     // once more.
                 } while ran.code == 5 && attempts < 20
                 #expect(ran.code == 0 || attempts > 1 && ran.code == 4, "\(ran.error)")

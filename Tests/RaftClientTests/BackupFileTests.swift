@@ -119,7 +119,7 @@ struct BackupFileTests {
             try replace(with: Array(whole.prefix(count)))
             let found = damage { try BackupFileReader(path).verify() }
             #expect(
-                found.contains(count < 4 ? "not a backup" : "cut short: it ends at byte \(count)"),
+                found.contains(count < 4 ? "not a backup" : "truncated: it ends at byte \(count)"),
                 "\(count): \(found)")
         }
         try replace(with: whole + [0])

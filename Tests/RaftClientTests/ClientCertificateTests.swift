@@ -82,7 +82,7 @@ struct ClientCertificateTests {
         harness.loop.run()
         for channel in [open, new] { #expect(goodbye(try harness.received(on: channel).messages) == .refused) }
         #expect(harness.service.waiting.count == 1)
-        let reason = "the certificate of raft://demo/members/2 does not count: node 2 is not a member"
+        let reason = "the certificate of raft://demo/members/2 is not accepted: node 2 is not a member"
         #expect(
             harness.sink.events(of: .clientRefused).map(\.message)
                 == Array(repeating: "a client was refused: \(reason)", count: 2))

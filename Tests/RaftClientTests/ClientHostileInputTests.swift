@@ -55,7 +55,7 @@ struct ClientHostileInputTests {
             change(&body)
             return Frame.make(body)
         }
-        #expect(throws: Goodbye(.format, "the greeting does not begin with SRFC")) {
+        #expect(throws: Goodbye(.format, "the handshake does not begin with SRFC")) {
             try decode(withBody { $0[1] = UInt8(ascii: "X") }, fromClient: true)
         }
         let version = #expect(throws: Goodbye.self) { try decode(withBody { $0[5] = 9 }, fromClient: true) }

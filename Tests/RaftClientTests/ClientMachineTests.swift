@@ -5,7 +5,7 @@ import Testing
 
 @testable import RaftClient
 
-@Suite("A client offers the cluster's machine with its types", .timeLimit(.minutes(1)))
+@Suite("A client offers the cluster's state machine with its types", .timeLimit(.minutes(1)))
 struct ClientMachineTests {
     struct Counter: StateMachine, Codable {
         private(set) var total = 0

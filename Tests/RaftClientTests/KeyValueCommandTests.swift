@@ -32,7 +32,7 @@ struct KeyValueCommandTests {
     }
 
     @Test(
-        "A command for keys is refused before anything is sent if the cluster runs another machine",
+        "A command for keys is refused before anything is sent if the cluster runs another state machine",
         arguments: [["put", "k", "v"], ["delete", "k"], ["cas", "k", "1", "2"], ["get", "k"], ["list"], ["watch"]])
     func otherMachine(_ arguments: [String]) async throws {
         let node = try await FakeNode.start(machine: "counter") { _, _ in .ok(Self.done) }

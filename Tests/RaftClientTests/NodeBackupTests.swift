@@ -58,7 +58,7 @@ struct NodeBackupTests {
                 try await put(client, number)
                 _ = try await client.snapshot(compacting: true)
             }
-            // A storage with a journal removes an old snapshot a little later.
+            // A storage with a write-ahead log removes an old snapshot a little later.
             let isRemoved = await eventually { (try? node.raft.openBody(of: offer.snapshot.id)) == nil }
             #expect(isRemoved)
             let body = try await client.backupChunk(of: offer.snapshot.id, at: 0, count: 1 << 20)

@@ -87,7 +87,7 @@ struct OutputTests {
                 """
 
                 membership 9@2, not committed yet
-                the cluster uses version 2 of the machine until these nodes are upgraded and connected: 2
+                the cluster uses version 2 of the state machine until these nodes are upgraded and connected: 2
 
                 """))
     }
@@ -109,7 +109,7 @@ struct OutputTests {
                 1     leader       3     1       10      9        12    5         2        2:4(probe)  unix:a
                 -     unreachable  -     -       -       -        -     -         -        -           unix:b
                 node 1 accepts no writes, because its disk is full: free some space
-                the machine of node 1 has halted before entry 10: y
+                the state machine of node 1 has halted before entry 10: y
                 node 1 has stopped: x
                 unix:b cannot be reached
 

@@ -192,7 +192,7 @@ struct RaftClientTests {
         #expect(other.requests.isEmpty)
     }
 
-    @Test("A command that the machine refuses is not repeated")
+    @Test("A command that the state machine refuses is not repeated")
     func refused() async throws {
         let node = try await FakeNode.start { _, _ in .error(.refused) }
         let client = client(node)

@@ -83,7 +83,7 @@ struct TraceCommandTests {
         let (trap, victim) = (directory.path + "/3.trace", directory.path + "/victim")
         #expect((isPipe ? mkfifo(trap, 0o600) : symlink(victim, trap)) == 0)
         let failure = #expect(throws: Failure.self) { try RecordingFile.write([1], to: trap) }
-        #expect(failure?.message.hasPrefix("\(trap) is not a plain file and was not changed") == true)
+        #expect(failure?.message.hasPrefix("\(trap) is not a regular file and was not changed") == true)
         #expect(access(victim, F_OK) != 0)
         unlink(trap)
         // An existing file is replaced.

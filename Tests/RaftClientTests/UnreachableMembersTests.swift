@@ -32,7 +32,7 @@ struct UnreachableMembersTests {
                     + "correct it with raftctl member address 2=ADDRESS\n"))
         #expect(
             report.table.contains(
-                "the cluster uses version 2 of the machine until these nodes are upgraded and connected: 1, 2\n"))
+                "the cluster uses version 2 of the state machine until these nodes are upgraded and connected: 1, 2\n"))
         #expect(JSON.status(status).text.hasSuffix(#""unreachableMembers":[2],"outdatedMembers":[1,2]}"#))
     }
 }

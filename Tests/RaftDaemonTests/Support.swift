@@ -12,7 +12,7 @@ let exampleYAML = """
     members: ["1=unix:/run/raftd/1.sock", "2=unix:/run/raftd/2.sock", "3=unix:/run/raftd/3.sock"]
     bootstrap: true                        # form the cluster from these members if all of them are new (rule M9)
     raft: { heartbeat: 50ms, election: 150ms..300ms, snapshotEntries: 100000 }
-    tracing: { sink: auto, level: info }   # auto: journald if stderr is the journal, else stderr
+    tracing: { sink: auto, level: info }   # auto: journald if stderr goes to journald, else stderr
     """
 
 /// Returns the modules of raftd, followed by these.

@@ -122,7 +122,7 @@ struct FileMarkStoreTests {
         let trap = path + ".new"
         #expect((isPipe ? mkfifo(trap, 0o600) : symlink(victim, trap)) == 0)
         let error = storageError { try FileMarkStore(at: path).write(Self.mark(1)) }
-        #expect(error?.code == .io && error?.message.contains("\(trap) is not a plain file") == true)
+        #expect(error?.code == .io && error?.message.contains("\(trap) is not a regular file") == true)
         #expect(try Descriptor(opening: victim, O_RDONLY).size() == 3)
         #expect(access(path, F_OK) != 0)
     }

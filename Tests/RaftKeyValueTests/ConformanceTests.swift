@@ -3,9 +3,9 @@ import RaftKeyValue
 import RaftTesting
 import Testing
 
-@Suite("The key-value machine and the conformance suite")
+@Suite("The key-value state machine and the conformance suite")
 struct ConformanceTests {
-    @Test("The key-value machine conforms, and every property is checked (C4, C7)")
+    @Test("The key-value state machine conforms, and every property is checked (C4, C7)")
     func conforms() async throws {
         let report = await StateMachineConformance(
             make: { KeyValueMachine() }, command: { Self.command(&$0) },

@@ -2,7 +2,7 @@ import RaftCore
 import RaftKeyValue
 import Testing
 
-@Suite("The key-value machine")
+@Suite("The key-value state machine")
 struct KeyValueMachineTests {
     @Test("A put returns whether the key existed, and a get its value")
     func putAndGet() {
@@ -106,7 +106,7 @@ struct KeyValueMachineTests {
         #expect(small.count == KeyValueLimits.listEntries)
     }
 
-    @Test("A view does not change with the machine, and can restore its state (S7)")
+    @Test("A view does not change with the state machine, and can restore its state (S7)")
     func view() {
         var machine = KeyValueMachine()
         for number in 0..<500 { machine.put("key \(number)", "\(number)") }

@@ -5,7 +5,7 @@ import Testing
 @testable import RaftKeyValue
 
 /// Tests that a restore through the log takes effect with one entry, or not at all (rule Q1).
-@Suite("A restore of the key-value machine through its commands")
+@Suite("A restore of the key-value state machine through its commands")
 struct KeyValueRestorationTests {
     private func entries(_ range: Range<UInt8>) -> [KeyValueEntry] {
         range.map { KeyValueEntry(key: [$0], value: [$0, 1]) }

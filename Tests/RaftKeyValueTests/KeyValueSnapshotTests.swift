@@ -4,7 +4,7 @@ import Testing
 
 @testable import RaftKeyValue
 
-@Suite("Snapshots of the key-value machine")
+@Suite("Snapshots of the key-value state machine")
 struct KeyValueSnapshotTests {
     static let golden = body(
         of: 3, [1, 0, 0x6B, 2, 0, 0, 0, 1, 2], [2, 0, 0x6B, 0, 0, 0, 0, 0], [1, 0, 0xFF, 1, 0, 0, 0, 9])
@@ -61,7 +61,7 @@ struct KeyValueSnapshotTests {
         ("keys out of order", body(of: 2, [2, 0, 7, 0, 0, 0, 0, 0], [1, 0, 7, 0, 0, 0, 0]), "entry 2 of 2"),
         ("fewer entries", body(of: 2, [1, 0, 7, 7, 0, 0, 0], [1, 2, 3, 4, 5, 6, 7]), "entry 2 of 2"),
         ("more entries", body(of: 1, [1, 0, 7, 0, 0, 0, 0], [1, 0, 8, 0, 0, 0, 0]), "7 bytes follow"),
-        ("a count beyond the bytes", [1] + [UInt8](repeating: 255, count: 8) + golden[9...], "cannot be in"),
+        ("a count beyond the bytes", [1] + [UInt8](repeating: 255, count: 8) + golden[9...], "do not fit into"),
         ("version 0", [0] + golden[1...], "version 0"),
         ("no version", [], "ends early"),
         ("no count", [1, 0, 0], "ends early"),
@@ -97,7 +97,7 @@ struct KeyValueSnapshotTests {
     }
 
     @Test(
-        "Random bytes restore a machine with these contents or are refused (V15)",
+        "Random bytes restore a state machine with these contents or are refused (V15)",
         arguments: UInt64(1)...8)
     func fuzz(seed: UInt64) throws {
         var random = RandomNumbers(seed: seed)
@@ -124,7 +124,7 @@ struct KeyValueSnapshotTests {
                 let restored = try Self.restored(bytes, pieceSize: Int.random(in: 1...20, using: &random))
                 try restored.tree.checkInvariants()
                 guard try Self.bytes(restored) == bytes else {
-                    Issue.record("seed \(seed), step \(step): the restored machine writes other bytes")
+                    Issue.record("seed \(seed), step \(step): the restored state machine writes other bytes")
                     return
                 }
             } catch let error as StorageError {
@@ -133,7 +133,7 @@ struct KeyValueSnapshotTests {
         }
     }
 
-    @Test("A restored machine has a valid tree, for machines of many sizes")
+    @Test("A restored state machine has a valid tree, for state machines of many sizes")
     func shapes() throws {
         var random = RandomNumbers(seed: 3)
         for count in [0, 1, 31, 32, 33, 1_023, 1_024, 1_025, 3_000] {
@@ -149,7 +149,7 @@ struct KeyValueSnapshotTests {
         }
     }
 
-    @Test("A view shares the machine's tree, and does not change with the machine (S7)")
+    @Test("A view shares the state machine's tree, and does not change with the state machine (S7)")
     func views() throws {
         var machine = KeyValueMachine()
         for number in 0..<2_000 { _ = machine.apply(.put(key: Array("key \(number)".utf8), value: [1])) }
@@ -164,7 +164,7 @@ struct KeyValueSnapshotTests {
         #expect(view.tree.count == 2_000)
     }
 
-    @Test("The type-erased machine takes and restores the same snapshots")
+    @Test("The type-erased state machine takes and restores the same snapshots")
     func inBytes() throws {
         var machine = AnyStateMachine(KeyValueMachine(entries: Self.entries))
         let view = try #require(try machine.snapshot())

@@ -110,7 +110,7 @@ struct MembershipChangeTests {
 
     static let refused: [([MembershipChange], String)] = [
         ([.remove(9)], "node 9 is not a member: the members are 1, 2, 3"),
-        ([.promote(2)], "node 2 votes already"),
+        ([.promote(2)], "node 2 is already a voter"),
         ([.demote(3)], "node 3 does not vote"),
         ([.add(2, addresses: ["memory:2"])], "node 2 is a member already"),
         ([.add(0, addresses: ["memory:0"])], "node id 0 is not allowed: ids start at 1"),

@@ -45,7 +45,7 @@ struct EarlyMessageTests {
             })
     }
 
-    @Test("Early entries are applied after the machine is restored from the snapshot (S2, C4)")
+    @Test("Early entries are applied after the state machine is restored from the snapshot (S2, C4)")
     func entriesBeforeSnapshot() async throws {
         let storage = MemoryStorage()
         let cluster = Cluster()

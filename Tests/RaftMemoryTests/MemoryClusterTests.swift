@@ -162,7 +162,7 @@ struct MemoryClusterTests {
     }
 
     @Test(
-        "A refused command is an outcome, and at any other error the machine halts (C7, C11)",
+        "A refused command is an outcome, and at any other error the state machine halts (C7, C11)",
         arguments: [true, false])
     func refusalsAndFailures(inline: Bool) async throws {
         let cluster = Cluster(size: 1, inline: inline)

@@ -5,7 +5,7 @@ import RaftTracing
 import Testing
 
 /// Tests the behaviour that all implementations of `Replicated` share.
-@Suite("A replicated machine", .timeLimit(.minutes(2)))
+@Suite("A replicated state machine", .timeLimit(.minutes(2)))
 struct ReplicatedTests {
     struct Counter: StateMachine, Codable {
         private(set) var total = 0
@@ -71,7 +71,7 @@ struct ReplicatedTests {
     private func startThree() async throws -> [Raft<Counter>] {
         let network = MemoryNetwork()
         var options = RaftOptions()
-        // A busy machine must cause no elections.
+        // A busy host must cause no elections.
         options.electionTimeout = .seconds(1) ... .seconds(2)
         var nodes: [Raft<Counter>] = []
         for id in 1...3 as ClosedRange<UInt64> {
@@ -181,7 +181,7 @@ struct ReplicatedTests {
         #expect(late?.code == .stopped)
     }
 
-    @Test("A wait for the applied index ends when the machine halts (C11)")
+    @Test("A wait for the applied index ends when the state machine halts (C11)")
     func failed() async throws {
         struct Broken: Error {}
         struct Fragile: StateMachine {

@@ -101,7 +101,9 @@ struct SnapshotCallsTests {
         }
     }
 
-    @Test("A machine that cannot read a snapshot halts, and its node goes on until a corrected program starts (C11)")
+    @Test(
+        "A state machine that cannot read a snapshot halts, and its node goes on until a corrected program starts (C11)"
+    )
     func unreadable() async throws {
         let storage = MemoryStorage()
         func start<Machine: StateMachine>(_ machine: Machine) async throws -> Raft<Machine> {
@@ -116,8 +118,8 @@ struct SnapshotCallsTests {
         await former.shutdown()
 
         let defective = try await start(DefectiveTill())
-        let halted = try await defective.wait(for: RaftCondition("the machine to halt") { $0.halt != nil })
-        #expect(halted.halt?.reason.contains("cannot be read by the machine") == true)
+        let halted = try await defective.wait(for: RaftCondition("the state machine to halt") { $0.halt != nil })
+        #expect(halted.halt?.reason.contains("cannot be read by the state machine") == true)
         try await defective.waitForLeader()
         #expect(await defective.status().failure == nil)
         await defective.shutdown()
@@ -128,7 +130,7 @@ struct SnapshotCallsTests {
         await corrected.shutdown()
     }
 
-    @Test("A machine without snapshots keeps its whole log, and a request for a snapshot fails")
+    @Test("A state machine without snapshots keeps its whole log, and a request for a snapshot fails")
     func withoutSnapshots() async throws {
         struct Silent: StateMachine {
             mutating func apply(_ command: Int) -> Int { command }

@@ -75,7 +75,7 @@ struct SpanTests {
         return (trace, context)
     }
 
-    @Test("The trace of a proposal has the write, the replication, the commit and the machine of each node")
+    @Test("The trace of a proposal has the write, the replication, the commit and the state machine of each node")
     func proposal() async throws {
         let cluster = Cluster()
         try await cluster.start()

@@ -185,7 +185,7 @@ struct ClusterRecoveryTests {
         #expect(try LMDBInspection(directory: place.data).isIntact)
     }
 
-    @Test("A running node, a new one and a machine that fails are refused without a change (Q1)")
+    @Test("A running node, a new one and a state machine that fails are refused without a change (Q1)")
     func refused() throws {
         let pristine = try open()
         #expect(storageError { try pristine.recover(Tape(), as: Self.beginning) }?.code == .misuse)

@@ -27,7 +27,7 @@ struct ConformanceTests {
             var options = LMDBOptions()
             options.initialMapSize = 1 << 20
             options.reserve = 1 << 18
-            // Some crashes then come while commits are only in the journal, and others while they are copied.
+            // Some crashes then come while commits are only in the write-ahead log, and others while they are copied.
             options.writeAheadLogBytes = withWriteAheadLog ? 1 << 16 : 0
             options.copyStep = 3
             options.broken = broken

@@ -24,7 +24,7 @@ struct CopyingThreadTests {
     }
 
     /// Returns the commit with this number, from 1 on. It replaces an entry, adds one, and may purge. Every tenth is
-    /// too large for the journal.
+    /// too large for the write-ahead log.
     private static func batch(_ number: Int) -> StorageBatch {
         let (index, term) = (LogIndex(UInt64(number)), Term(UInt64(number)))
         return StorageBatch(

@@ -51,7 +51,7 @@ struct OwnershipTests {
         let error = storageError {
             if name == "DIRTY" { try DataDirectory(place.data).markDirty() } else { _ = try place.open() }
         }
-        #expect(error?.code == .io && error?.message == "\(trap) is not a plain file: remove it")
+        #expect(error?.code == .io && error?.message == "\(trap) is not a regular file: remove it")
         #expect(try Descriptor(opening: victim, O_RDONLY).size() == 0)
     }
 

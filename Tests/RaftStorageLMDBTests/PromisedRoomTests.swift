@@ -78,7 +78,7 @@ struct PromisedRoomTests {
         let last = try fill(storage, after: 400, size: 60_000)
         if !isMapFull { #expect(Self.size(of: place.environment) == size, "the rest of the disk is for snapshots") }
         try storage.commit([Self.noOp(at: last.next)])
-        // More than the journal has blocks.
+        // More than the write-ahead log has blocks.
         for term in 2...140 as ClosedRange<UInt64> {
             try storage.commit([StorageBatch(group: .first, hardState: hardState(Term(term)))])
         }
@@ -95,7 +95,10 @@ struct PromisedRoomTests {
 
     // MARK: A copy without room
 
-    @Test("Commits that LMDB cannot take stay in the journal, over restarts, and only entries are refused (D10, D12)")
+    @Test(
+        "Commits that LMDB cannot take stay in the write-ahead log, over restarts, and only entries are refused (D10, "
+            + "D12)"
+    )
     func kept() throws {
         let sink = MemorySink()
         let options = options(wal: 1 << 18)

@@ -50,7 +50,7 @@ struct RandomHistoryTests {
             }
             for (which, model) in models.enumerated() {
                 let group = GroupID(rawValue: UInt32(which + 1))
-                // A recovery copies everything from the journal.
+                // A recovery copies everything from the write-ahead log.
                 if !hasWriteAheadLog || Int.random(in: 0..<8, using: &dice) == 0 {
                     let found = try storage.recover(group)
                     #expect(found.hardState == model.hardState, "seed \(seed), step \(step)")

@@ -57,7 +57,7 @@ struct SnapshotTests {
         #expect(!place.exists("DIRTY"))
     }
 
-    @Test("Of two snapshots at one index that wait in the journal, the later one keeps its body (D9)")
+    @Test("Of two snapshots at one index that wait in the write-ahead log, the later one keeps its body (D9)")
     func sameIndex() throws {
         let storage = try place.open(
             TemporaryDirectory.options {

@@ -17,7 +17,7 @@
             (.ignoreFailedCommit, .failedCommit), (.ignoreDirtyFlag, .damageAfterFailure), (.ignoreFullDisk, .reserve),
             (.snapshotWithoutSync, .snapshotCrashes), (.forgetSnapshotBody, .snapshotCrashes),
         ]
-        /// Rules of the journal.
+        /// Rules of the write-ahead log.
         static let writeAheadLogProperties: [(Mutation, ConformanceProperty)] = [
             (.writeAheadLogWithoutSync, .powerLostAtAnyCall), (.forgetWriteAheadLog, .killedAtAnyCall),
             (.writeAheadLogUnchecked, .refusalIsWhole), (.readOldEntries, .truncate),

@@ -10,14 +10,14 @@ import Testing
 @testable import RaftStorageLMDB
 @testable import RaftTesting
 
-@Suite("The journal in front of LMDB")
+@Suite("The write-ahead log in front of LMDB")
 struct WriteAheadLogTests {
     let place: TemporaryDirectory
     private static let scratch = ["LOCK"]
 
     init() throws { place = try TemporaryDirectory() }
 
-    /// Returns options for a journal of 16 blocks.
+    /// Returns options for a write-ahead log of 16 blocks.
     /// - Parameter step: The number of commits after which they are copied to LMDB. When nil, a thread copies.
     private static func options(
         copyStep step: UInt64? = 1000, breaking broken: MutationSwitch = MutationSwitch()
@@ -56,14 +56,17 @@ struct WriteAheadLogTests {
         return try other.recovered(.first, Self.options(breaking: broken))
     }
 
-    /// Changes a byte in the record at a block of the journal.
+    /// Changes a byte in the record at a block of the write-ahead log.
     private func spoil(_ image: inout DirectoryImage, block: Int) throws {
         image.files["raft.journal"]?[block * WriteAheadLog.blockSize + 40] ^= 1
     }
 
     // MARK: Crashes
 
-    @Test("A start finds every commit that only the journal has, and a clean shutdown leaves all in LMDB (D10, D11)")
+    @Test(
+        "A start finds every commit that only the write-ahead log has, and a clean shutdown leaves all in LMDB (D10, "
+            + "D11)"
+    )
     func replayed() throws {
         var image = try killed(afterCommits: 9, of: 4)
         let group = try found(in: image)
@@ -78,7 +81,7 @@ struct WriteAheadLogTests {
         #expect(try place.recovered().terms.last.index == 9)
     }
 
-    /// Returns the last entry that a start finds after more commits than the journal has blocks.
+    /// Returns the last entry that a start finds after more commits than the write-ahead log has blocks.
     private func lastAfterWrapping(breaking broken: MutationSwitch) throws -> LogIndex {
         try found(in: killed(afterCommits: 40, breaking: broken)).terms.last.index
     }
@@ -88,7 +91,7 @@ struct WriteAheadLogTests {
         #expect(try lastAfterWrapping(breaking: MutationSwitch()) == 40)
     }
 
-    @Test("The journal ends before a torn record, but a missing one before others is reported (D11)")
+    @Test("The write-ahead log ends before a torn record, but a missing one before others is reported (D11)")
     func torn() throws {
         var image = try killed(afterCommits: 5)
         try spoil(&image, block: 5)
@@ -98,7 +101,7 @@ struct WriteAheadLogTests {
         #expect(error?.code == .damaged && error?.message.contains("record 3 is missing") == true)
     }
 
-    @Test("The journal of another environment is not taken (D8)")
+    @Test("The write-ahead log of another environment is not taken (D8)")
     func foreign() throws {
         var image = try killed(afterCommits: 3, of: 2)
         let other = try TemporaryDirectory()
@@ -109,7 +112,7 @@ struct WriteAheadLogTests {
         #expect(storageError { _ = try found(in: image) }?.code == .damaged)
     }
 
-    @Test("A journal that was cut is reported (D11)")
+    @Test("A write-ahead log that was cut is reported (D11)")
     func cut() throws {
         var image = try killed(afterCommits: 9)
         image.files["raft.journal"]?.removeSubrange((5 * WriteAheadLog.blockSize)...)
@@ -146,7 +149,7 @@ struct WriteAheadLogTests {
             try other.open(Self.options()).close()
             var mixed = try DirectoryImage(of: other.data, skipping: Self.scratch)
             mixed.files["raft.journal"] = try killed(afterCommits: 9).files["raft.journal"]
-            // A clean shutdown would make the journal irrelevant.
+            // A clean shutdown would make the write-ahead log irrelevant.
             let storage = try other.open(Self.options())
             mixed.files["raft.mdb"] = try DirectoryImage(of: other.data, skipping: Self.scratch).files["raft.mdb"]
             storage.close()
@@ -157,7 +160,7 @@ struct WriteAheadLogTests {
 
     // MARK: What waits
 
-    @Test("Entries are read from where they are, also after a truncation that only the journal has (D13)")
+    @Test("Entries are read from where they are, also after a truncation that only the write-ahead log has (D13)")
     func reading() throws {
         let storage = try place.open(Self.options(copyStep: 2))
         defer { storage.close() }
@@ -172,7 +175,10 @@ struct WriteAheadLogTests {
         #expect(try storage.recover(.first).terms.last == LogID(term: 3, index: 13))
     }
 
-    @Test("A commit that is too large for the journal goes to LMDB, and the next one to the journal again (D7)")
+    @Test(
+        "A commit that is too large for the write-ahead log goes to LMDB, and the next one to the write-ahead log "
+            + "again (D7)"
+    )
     func large() throws {
         let storage = try place.open(Self.options())
         defer { storage.close() }
@@ -210,7 +216,7 @@ struct WriteAheadLogTests {
         #expect(try found(in: image).terms.last.index == 3)
     }
 
-    @Test("An inspection shows what only the journal has (D10)")
+    @Test("An inspection shows what only the write-ahead log has (D10)")
     func inspected() throws {
         let storage = try place.open(Self.options(copyStep: 2))
         try storage.commit([StorageBatch(group: .first, entries: commands(1, 10), hardState: hardState(1))])

@@ -184,12 +184,12 @@
             .key("has a type of key that TLS cannot use: issue", "EC -pkeyopt ec_paramgen_curve:secp256k1"),
             .key("has a key that is too short", "RSA -pkeyopt rsa_keygen_bits:512"),
             .middle("add its issuer “middle” to that file, or append it", then: "cp member-1.new member-1.pem"),
-            .middle("does not begin with its owner's", then: "cat middle.pem member-1.new >member-1.pem"),
+            .middle("does not begin with the leaf", then: "cat middle.pem member-1.new >member-1.pem"),
             .middle("authority “middle”, which may not sign certificates", "basicConstraints = CA:false"),
             .middle("authority “middle”, which lacks the extended key usage", "extendedKeyUsage = serverAuth"),
             .middle("has the constraint requireExplicitPolicy", "policyConstraints = requireExplicitPolicy:0"),
             .middle("breaks the name constraints", "nameConstraints = permitted;URI:example.com"),
-            Fault("allows fewer authorities below it") {
+            Fault("allows too few intermediate authorities") {
                 try $0.issueAuthority("upper", signer: "root", extensions: "basicConstraints = CA:true, pathlen:0")
                 try $0.issueAuthority("lower", signer: "upper")
                 try $0.issue("member-1", uri: uri, signer: "lower")

@@ -34,7 +34,7 @@ import Testing
             #expect(try objection(files("absent")).hasSuffix("absent.pem cannot be read: No such file or directory"))
             #expect(
                 try objection(files(key: "member-2")).contains("member-2.key is not the private key of certificate"))
-            #expect(try objection(files(authorities: "authority.key")).contains("write it in the format PEM"))
+            #expect(try objection(files(authorities: "authority.key")).contains("write it in PEM format"))
             try certificates.issue("member-2", uri: "https://example.com")
             let nameless = try objection(files("member-2"))
             #expect(nameless.contains("member-2.pem does not name its owner"))
@@ -48,7 +48,7 @@ import Testing
             try loaded.require(.member(1, cluster: "demo"))
             let error = #expect(throws: TransportError.self) { try loaded.require(.member(2, cluster: "demo")) }
             let message = try #require(error).message
-            #expect(message.contains("belongs to raft://demo/members/1: use the one of raft://demo/members/2"))
+            #expect(message.contains("belongs to raft://demo/members/1: use the certificate of raft://demo/members/2"))
         }
 
         @Test("Changed files are loaded, and invalid ones leave the old certificates in use")
@@ -91,7 +91,7 @@ import Testing
         }
 
         @Test(
-            "The journal has a warning 30, 7 and 1 days before the certificate expires",
+            "The log has a warning 30, 7 and 1 days before the certificate expires",
             arguments: [(40, 0), (29, 1), (6, 1), (1, 1)])
         func expiry(days: Int, warnings: Int) throws {
             _ = try TestCertificates(in: directory.path, cluster: "demo", members: [1], days: days)

@@ -163,7 +163,7 @@
             let configuration = try files.configuration()
             node.reload { configuration }
             let message = try #require(sink.events(of: .certificatesRefused).first).message
-            #expect(message.contains("belongs to raft://other/members/1: use the one of raft://test/members/1"))
+            #expect(message.contains("belongs to raft://other/members/1: use the certificate of raft://test/members/1"))
             #expect(try await client.status().clusterName == "test")
             await client.close()
             await node.shutdown()
@@ -188,7 +188,7 @@
                 return error?.message ?? ""
             }
             let reason =
-                "the certificate of raft://test/members/2 does not count: node 2 is not a member of the cluster"
+                "the certificate of raft://test/members/2 is not accepted: node 2 is not a member of the cluster"
             // This node knows no members yet.
             #expect(try await client.status().cluster == nil)
             try await files.form(one)
@@ -319,7 +319,7 @@
             arguments: [
                 (["tls.key=tls/none.key"], "none.key cannot be read"),
                 (["tls.certificate=tls/authorities.pem"], "authorities.pem"),
-                (["node.id=2", "members=2=unix:member.sock"], "use the one of raft://test/members/2"),
+                (["node.id=2", "members=2=unix:member.sock"], "use the certificate of raft://test/members/2"),
             ])
         func unusable(settings: [String], words: String) async throws {
             let files = try await Files()

@@ -158,7 +158,8 @@
             let logs = try await meet(try Certificates(Self.files(test, "member-2")))
             #expect(logs.client.count == 1)
             #expect(
-                logs.client[0].contains("the certificate of raft://demo/members/1: use one of this cluster, “other”"))
+                logs.client[0].contains(
+                    "the certificate of raft://demo/members/1: use a certificate of this cluster, “other”"))
             #expect(!logs.server.contains("hello") && !logs.server.contains("raft://other/members/2"))
         }
 
@@ -200,7 +201,7 @@
         @Test("A client without a certificate is refused (N3)")
         func missing() async throws {
             let lines = try await attack(with: nil)
-            #expect(lines.count == 1 && lines[0].hasPrefix("127.0.0.1 has no certificate: use one"), "\(lines)")
+            #expect(lines.count == 1 && lines[0].hasPrefix("127.0.0.1 has no certificate: give it one"), "\(lines)")
         }
 
         static let forgeries: [Wrong] = [
@@ -209,7 +210,9 @@
                 make: {
                     try $0.issue("member-2", uri: "raft://other/members/2")
                     return "member-2"
-                }, atServer: "has the certificate of raft://other/members/2: use one of this cluster, “demo”"),
+                },
+                atServer: "has the certificate of raft://other/members/2: use a certificate of this cluster, "
+                    + "“demo”"),
             Wrong(
                 testDescription: "with two owners",
                 make: {
@@ -303,7 +306,7 @@
             let logs = try await meet(timeout: .milliseconds(50)) {
                 try $0.pipeline.syncOperations.addHandler(Sender([0x16, 3, 1, 2, 0, 1]))
             }
-            #expect(logs.server == ["127.0.0.1 has not completed the handshake of TLS in time"])
+            #expect(logs.server == ["127.0.0.1 has not completed the TLS handshake in time"])
         }
 
         @Test("If too many connections have not begun with TLS, the oldest is closed")
@@ -321,7 +324,7 @@
             for _ in 1...5 { clients.append(try await ClientBootstrap(group: eventLoop).connect(to: address).get()) }
             for client in clients[..<2] { try await client.closeFuture.get() }
             #expect(clients[2...].allSatisfy { $0.isActive })
-            #expect(log.lines.count == 2 && log.lines.allSatisfy { $0.contains("there were too many others") })
+            #expect(log.lines.count == 2 && log.lines.allSatisfy { $0.contains("too many other handshakes") })
             for client in clients[2...] { try await client.close() }
             try await socket.close()
         }
@@ -342,7 +345,7 @@
                 clients.append(try await ClientBootstrap(group: eventLoop).connect(host: "127.0.0.1", port: port).get())
             }
             try await clients[0].closeFuture.get()
-            #expect(log.lines.first?.contains("there were too many others") == true, "\(log.lines)")
+            #expect(log.lines.first?.contains("too many other handshakes") == true, "\(log.lines)")
             for client in clients[1...] { try? await client.close() }
             await socket.close()
         }

@@ -132,7 +132,7 @@
                 let error = await #expect(throws: TransportError.self) { try await node.start(cluster: cluster) }
                 #expect(
                     try #require(error).message.hasSuffix(
-                        "belongs to raft://demo/members/2: use the one of raft://\(cluster)/members/\(id)"))
+                        "belongs to raft://demo/members/2: use the certificate of raft://\(cluster)/members/\(id)"))
             }
         }
 

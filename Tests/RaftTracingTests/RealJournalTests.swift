@@ -76,7 +76,7 @@
         }
     }
 
-    /// A separate journald in the mount namespace of one thread, so that the machine's journal is not changed.
+    /// A separate journald in the mount namespace of one thread, so that the host's journal is not changed.
     private enum PrivateJournal {
         struct Failure: Error { var reason: String }
 

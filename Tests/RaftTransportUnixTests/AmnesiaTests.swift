@@ -93,7 +93,7 @@ struct AmnesiaTests {
             #expect(try impostor.greet(as: Member(id: 2, incarnation: incarnation), expecting: 1) == nil)
             #expect(impostor.sawEnd())
         }
-        #expect(one.messages(of: .peerRefused).contains { $0.contains("in another run") })
+        #expect(one.messages(of: .peerRefused).contains { $0.contains("from a different process") })
         #expect(one.recorder.reached == [two.member: Self.now] && one.recorder.connected.count == 1)
         await one.stop()
         await two.stop()

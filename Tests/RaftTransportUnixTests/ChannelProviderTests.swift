@@ -153,7 +153,7 @@ struct ChannelProviderTests {
         }
     }
 
-    @Test("A client that never completes the handshake of TLS is disconnected")
+    @Test("A client that never completes the TLS handshake is disconnected")
     func unfinishedHandshake() async throws {
         var options = ConnectionOptions()
         options.handshakeTimeout = .milliseconds(50)

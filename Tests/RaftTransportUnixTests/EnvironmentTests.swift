@@ -67,7 +67,7 @@ struct EnvironmentTests {
         serialQueue.stop()
     }
 
-    @Test("Disks and machines have their own threads, and a given event loop stays open")
+    @Test("Disks and state machines have their own threads, and a given event loop stays open")
     func serialQueues() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let environment = EventLoopEnvironment(eventLoop: group.next())

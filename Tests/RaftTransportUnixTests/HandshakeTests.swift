@@ -124,7 +124,7 @@ struct HandshakeTests {
         await one.stop()
     }
 
-    @Test("A connection without a greeting in time is closed")
+    @Test("A connection without a handshake in time is closed")
     func slow() async throws {
         let directory = try TemporaryDirectory()
         var options = UnixTransportOptions()

@@ -39,10 +39,10 @@ struct HostileBytesTests {
             reason: "unexpected frame of kind 2"),
         Attack(
             testDescription: "a greeting cut short", bytes: frame(.hello, [UInt8]("SRFT".utf8) + [1, 0, 9]),
-            reason: "its greeting ends early at byte 6"),
+            reason: "its handshake ends early at byte 6"),
         Attack(
             testDescription: "a greeting of another magic", bytes: frame(.hello, [UInt8]("HTTP".utf8) + [1, 0]),
-            reason: "its greeting does not begin with SRFT"),
+            reason: "its handshake does not begin with SRFT"),
     ]
 
     static func frame(_ kind: FrameKind, _ body: [UInt8]) -> [UInt8] {

@@ -154,7 +154,7 @@ struct SocketFileTests {
     @Test(
         "Listening on TCP needs permission, also on loopback (N3)",
         arguments: [
-            ("tcp:127.0.0.1:0", "any user of this machine"), ("tcp:[::1]:0", "any user of this machine"),
+            ("tcp:127.0.0.1:0", "any user of this host"), ("tcp:[::1]:0", "any user of this host"),
             ("tcp:0.0.0.0:0", "anybody on the network"), ("tcp:192.0.2.1:7101", "anybody on the network"),
             ("tcp:127.example.org:7101", "anybody on the network"),
         ])
@@ -171,7 +171,7 @@ struct SocketFileTests {
             1, on: directory.socket(), peers: [2: "tcp:192.0.2.1:7101", 3: "nonsense", 4: "tcp:localhost:1"],
             options: UnixTransportOptions())
         #expect(await eventually { node.messages(of: .configurationIgnored).count == 3 })
-        for (id, others) in [(2, "anybody on the network"), (4, "any user of this machine")] {
+        for (id, others) in [(2, "anybody on the network"), (4, "any user of this host")] {
             #expect(
                 node.messages(of: .configurationIgnored).contains { $0.contains("node \(id)") && $0.contains(others) })
         }

@@ -5,7 +5,7 @@ import Synchronization
 
 private let nextPort = Atomic(Int.random(in: 10_000..<30_000))
 
-/// Returns a TCP port of this machine that is not in use, and that this process has not got before.
+/// Returns a TCP port of this host that is not in use, and that this process has not got before.
 ///
 /// The port is below those that the system gives to other connections, so that it stays free.
 public func freePort() async throws -> Int {
@@ -19,7 +19,7 @@ public func freePort() async throws -> Int {
     throw ChannelError.unknownLocalAddress
 }
 
-/// Sends an HTTP request to a port of this machine, over a connection of its own.
+/// Sends an HTTP request to a port of this host, over a connection of its own.
 /// - Returns: The status, and the text without the line break at its end.
 public func sendHTTPRequest(
     _ method: HTTPMethod, _ path: String, body: String = "", to port: Int

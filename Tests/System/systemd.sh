@@ -247,7 +247,7 @@ echo "raft.heartbeet: 50ms" >>/etc/raftd/1.yaml
 systemctl reload raftd@1.service
 check "an invalid file is refused with one line" eventually has_record -u raftd@1 RAFT_EVENT=raft.configuration.refused \
     --grep 'unknown key raft.heartbeet'
-check "the node's status shows the refused file" eventually status_is 1 "*configuration not reloaded: *"
+check "the node's status shows the refused file" eventually status_is 1 "*settings not reloaded: *"
 check "the node is still active" is_active 1
 cp "$work/right.yaml" /etc/raftd/1.yaml
 systemctl reload raftd@1.service

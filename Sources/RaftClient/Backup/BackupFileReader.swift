@@ -33,7 +33,7 @@ package final class BackupFileReader: SnapshotReader {
     }
 
     private static func isCut(_ path: String, at found: UInt64, instead expected: UInt64) -> StorageError {
-        StorageError(.damaged, "\(path) is cut short: it ends at byte \(found) instead of byte \(expected)")
+        StorageError(.damaged, "\(path) is truncated: it ends at byte \(found) instead of byte \(expected)")
     }
 
     package func read(at offset: UInt64, count: Int) throws -> [UInt8] {

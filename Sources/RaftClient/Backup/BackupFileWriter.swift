@@ -34,7 +34,7 @@ package final class BackupFileWriter {
     private var fileChecksum: UInt32 = 0
 
     /// - Throws: `StorageError`: `misuse` if the file exists and `replaces` is false; `foreign` if `path` is not a
-    ///   plain file; `io`, `full`.
+    ///   regular file; `io`, `full`.
     package init(to path: String, replacing replaces: Bool = false) throws(StorageError) {
         self.path = path
         self.replaces = replaces
@@ -68,7 +68,7 @@ package final class BackupFileWriter {
         var status = stat()
         guard lstat(path, &status) == 0 else { return }
         guard status.st_mode & S_IFMT == S_IFREG else {
-            throw StorageError(.foreign, "\(path) is not a plain file and was not changed")
+            throw StorageError(.foreign, "\(path) is not a regular file and was not changed")
         }
         if !replaces { throw exists(path) }
     }

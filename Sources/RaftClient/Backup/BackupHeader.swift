@@ -6,7 +6,7 @@ package import RaftMembership
 /// Encoded little-endian: magic `SRBK` (4 bytes), version (4, 1), CRC-32C of bytes 0–7 and 12 to the header's end (4),
 /// length of the header (4), time of writing in milliseconds since 1970 (8), size of each chunk but the last (4),
 /// reserved (4, zero), the node that took the snapshot (8), name of the cluster (2-byte length and UTF-8), kind of the
-/// machine (2-byte length and UTF-8; empty if unknown), the snapshot (4-byte length and `Snapshot.encoded()`).
+/// state machine (2-byte length and UTF-8; empty if unknown), the snapshot (4-byte length and `Snapshot.encoded()`).
 package struct BackupHeader: Hashable, Sendable {
     /// The snapshot's position, configuration and cluster identity, and the size and checksum of its body.
     package var snapshot: Snapshot
@@ -72,7 +72,7 @@ package struct BackupHeader: Hashable, Sendable {
             throw StorageError(.damaged, "\(path) is not a backup file")
         }
         guard bytes.count >= fixedBytes else {
-            throw StorageError(.damaged, "\(path) is cut short: it ends at byte \(bytes.count), within its header")
+            throw StorageError(.damaged, "\(path) is truncated: it ends at byte \(bytes.count), within its header")
         }
         func number(at offset: Int) -> UInt32 {
             bytes.withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt32.self)) }

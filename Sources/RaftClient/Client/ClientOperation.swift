@@ -125,11 +125,11 @@ final class ClientOperation {
         let server = connection.server
         // An address of the leader may have another meaning on this host, such as a path or `localhost`.
         if let member = round.hint?.namedBy, !router.endpoints.contains(route.address), !server.mayBePeer(of: member) {
-            let message = "the leader's address \(route.address) leads to another cluster from here"
+            let message = "the leader's address \(route.address) reaches another cluster from this host"
             return retry(after: RaftError(.unreachable, message), at: route)
         }
         if let expected = router.options.machine, server.machine != expected {
-            // Its codec could take a command of the other machine for one of its own.
+            // Its codec could take a command of the other state machine for one of its own.
             let message = "this cluster runs '\(server.machine)', not '\(expected)'"
             return finish(.failure(RaftError(.wrongMachine, message)))
         }

@@ -93,7 +93,7 @@ public final class RaftClient: Sendable {
         if !isClosed.load(ordering: .relaxed) { eventLoop.execute { [router] in router.value.close() } }
     }
 
-    // MARK: The machine
+    // MARK: The state machine
 
     /// Returns the cluster's state machine with typed commands and queries. `type` must be the type that the cluster
     /// runs. To make sure of that, set ``RaftClientOptions/machine``.
@@ -118,14 +118,14 @@ public final class RaftClient: Sendable {
         try await perform(.propose(command)) { response in response.bytes.map { ($0, response.index) } }
     }
 
-    /// Returns the machine's encoded answer to an encoded query.
+    /// Returns the state machine's encoded answer to an encoded query.
     public func query(
         _ query: [UInt8], _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> [UInt8] {
         try await perform(.query(query, guarantee)) { $0.bytes }
     }
 
-    /// Returns `bytes` after a node has translated them between JSON and the machine's own encoding.
+    /// Returns `bytes` after a node has translated them between JSON and the state machine's own encoding.
     package func translate(
         _ bytes: [UInt8], _ translation: ClientRequest.Translation
     ) async throws(RaftError) -> [UInt8] {
@@ -174,7 +174,7 @@ public final class RaftClient: Sendable {
         try await perform(.change(changes, ifMembershipIs: expected)) { $0.members }
     }
 
-    /// Transfers leadership to the given voter, or to the best one (D§3.10).
+    /// Hands leadership over to the given voter, or to the best one (D§3.10).
     /// - Returns: The new leader.
     public func transferLeadership(to target: NodeID? = nil) async throws(RaftError) -> NodeID {
         try await perform(.transferLeadership(to: target)) { $0.newLeader }

@@ -3,8 +3,8 @@ package import RaftTracing
 
 /// The settings of a `RaftClient`.
 public struct RaftClientOptions: Hashable, Sendable {
-    /// The name of the machine that the cluster must run, as in its setting `machine.module`; nil for any. If a node
-    /// runs another one, calls to it fail with *wrongMachine*, and nothing is sent.
+    /// The name of the state machine that the cluster must run, as in its setting `machine.module`; nil for any. If a
+    /// node runs another one, calls to it fail with *wrongMachine*, and nothing is sent.
     public var machine: String?
     /// The files with this client's certificate. With them, connections over TCP use TLS, and both ends prove that they
     /// belong to the same cluster. The client loads the files when it is made, and again when they change. Nil for TCP

@@ -55,7 +55,7 @@ public final class RaftClientSession: Replicated {
         return outcomes
     }
 
-    /// Returns the machine's encoded answer to an encoded query.
+    /// Returns the state machine's encoded answer to an encoded query.
     public func query(_ query: [UInt8], _ guarantee: ReadGuarantee) async throws(RaftError) -> [UInt8] {
         try await client.query(query, guarantee)
     }

@@ -249,7 +249,7 @@ final class ClientChannelHandler: ChannelInboundHandler {
 
     private func endIfOutdated() {
         guard isOutdated, calls.isEmpty else { return }
-        end(RaftError(.connectionLost, "the connection to \(address) ended, so that a new one takes its place"))
+        end(RaftError(.connectionLost, "the connection to \(address) was closed, to be replaced by a new one"))
     }
 
     private func fail(_ code: RaftError.Code, _ message: String) {

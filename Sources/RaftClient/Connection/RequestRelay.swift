@@ -80,7 +80,8 @@ package final class RequestRelay {
         _ request: ClientRequest, to leader: LeaderHint, completion: @escaping (ClientResponse.Kind) -> Void
     ) -> (() -> Void)? {
         guard let lane = lane(for: request) else {
-            let message = "this node relays \(Self.maximumChanges) changes of the membership already: try again later"
+            let message =
+                "this node relays \(Self.maximumChanges) membership changes, which is the limit: try again later"
             completion(.error(RaftError(.overloaded, message)))
             return nil
         }
@@ -103,7 +104,7 @@ package final class RequestRelay {
         if known == nil { connect(link, key) }
         planCheck()
         guard case .change = lane else { return nil }
-        return { [self] in end(link, "the client has left") }
+        return { [self] in end(link, "the client has disconnected") }
     }
 
     /// Closes all connections, and ends their calls.

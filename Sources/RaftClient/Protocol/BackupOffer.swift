@@ -3,8 +3,8 @@ package import RaftMembership
 
 /// A snapshot that a node has taken and offers as a backup.
 ///
-/// Encoded as cluster name (string), kind of the machine (string, empty if unknown), node (8), length of the snapshot
-/// (4), `Snapshot.encoded()`.
+/// Encoded as cluster name (string), kind of the state machine (string, empty if unknown), node (8), length of the
+/// snapshot (4), `Snapshot.encoded()`.
 package struct BackupOffer: Hashable, Sendable {
     /// The snapshot's position, configuration and cluster identity, and the size and checksum of its body.
     package var snapshot: Snapshot

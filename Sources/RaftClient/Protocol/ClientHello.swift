@@ -47,7 +47,7 @@ package struct ClientHello: Hashable, Sendable {
     /// Checks the first bytes, which both hellos share.
     static func checkMagic(_ reader: inout ByteReader) throws {
         guard reader.remaining >= 4, try reader.readRaw(4).elementsEqual(ClientProtocol.magic) else {
-            throw Goodbye(.format, "the greeting does not begin with SRFC")
+            throw Goodbye(.format, "the handshake does not begin with SRFC")
         }
         let version: UInt16 = try reader.read()
         guard version == ClientProtocol.version else {

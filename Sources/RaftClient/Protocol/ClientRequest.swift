@@ -39,7 +39,7 @@ package struct ClientRequest: Hashable, Sendable {
         }
     }
 
-    /// A translation between JSON and the machine's own encoding. Only the node knows the machine's types.
+    /// A translation between JSON and the state machine's own encoding. Only the node knows the state machine's types.
     package enum Translation: UInt8, Hashable, Sendable {
         /// Translates a command from JSON.
         case command = 1
@@ -96,7 +96,7 @@ package struct ClientRequest: Hashable, Sendable {
         ClientRequest(.change(changes, expected: expected))
     }
 
-    /// Transfers leadership to the given voter, or to the best one (D§3.10). The response is the new leader.
+    /// Hands leadership over to the given voter, or to the best one (D§3.10). The response is the new leader.
     package static func transferLeadership(to target: NodeID? = nil) -> ClientRequest {
         ClientRequest(.transfer(to: target))
     }
@@ -143,7 +143,7 @@ package struct ClientRequest: Hashable, Sendable {
     /// Requests a part of the node's flight recorder, from the event with this number on.
     package static func recording(from first: UInt64 = 1) -> ClientRequest { ClientRequest(.recording(from: first)) }
 
-    /// Translates bytes between JSON and the machine's encoding. The response is bytes.
+    /// Translates bytes between JSON and the state machine's encoding. The response is bytes.
     package static func translate(_ bytes: [UInt8], _ translation: Translation) -> ClientRequest {
         ClientRequest(.translate(bytes, translation))
     }

@@ -13,7 +13,7 @@ package struct ClientResponse: Hashable, Sendable {
         indirect case status(RaftStatus)
         indirect case members(Membership)
         case formed(ClusterID)
-        /// The new leader after a transfer.
+        /// The new leader after a handover.
         case leads(NodeID)
         /// The node's newest snapshot, and the last index that was removed from its log.
         case snapshotTaken(SnapshotID, purged: LogIndex)
@@ -49,7 +49,7 @@ package struct ClientResponse: Hashable, Sendable {
         if case .members(let members) = kind { members } else { nil }
     }
 
-    /// The new leader after a transfer of leadership.
+    /// The new leader after a handover of leadership.
     package var newLeader: NodeID? {
         if case .leads(let leader) = kind { leader } else { nil }
     }

@@ -54,7 +54,9 @@ final class BackupBodies: Job {
                 Result { () throws(RaftError) in
                     let reader = try bodies.reader(of: id)
                     guard hasRoom() else {
-                        throw RaftError(.overloaded, "earlier answers have not been read: read them first")
+                        throw RaftError(
+                            .overloaded,
+                            "the client has too many unread answers: read them before sending more requests")
                     }
                     do {
                         return try reader.read(at: offset, count: count)
@@ -113,7 +115,8 @@ final class BackupBodies: Job {
             guard state.bodies.count >= Self.most else { return nil }
             let longest = state.bodies.indices.min { state.bodies[$0].lastRead < state.bodies[$1].lastRead }
             guard let longest, now - state.bodies[longest].lastRead >= idleTimeoutWhenFull else {
-                throw RaftError(.overloaded, "\(Self.most) backups are being read already: try again later")
+                throw RaftError(
+                    .overloaded, "\(Self.most) backups are in progress, which is the limit: try again later")
             }
             return state.bodies.remove(at: longest)
         }

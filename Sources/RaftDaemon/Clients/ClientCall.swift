@@ -102,7 +102,9 @@ final class ClientCall: @unchecked Sendable {
     /// Answers with these bytes, unless the client has too many unread answers.
     func answerIfRoom(_ bytes: [UInt8]) {
         guard connection.unread.hasRoom else {
-            return answer(RaftError(.overloaded, "earlier answers have not been read: read them first"))
+            return answer(
+                RaftError(.overloaded, "the client has too many unread answers: read them before sending more requests")
+            )
         }
         answer(unread(bytes))
     }

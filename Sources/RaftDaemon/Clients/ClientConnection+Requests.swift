@@ -10,12 +10,12 @@ extension ClientConnection {
         let call = ClientCall(request, id: id, bytes: bytes, on: self)
         inFlight += call.places
         hub.requestBytes += call.bytes
-        if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another")) }
+        if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
         if let owner, owner.role < request.kind.role {
             let role = request.kind.role
             let message =
-                "this needs the role \(role), but the certificate of this client belongs to \(owner): use one "
+                "this request needs the role \(role), but the certificate of this client belongs to \(owner): use one "
                 + "with the role \(role)"
             return call.answer(RaftError(.refused, message, outcome: .rejected))
         }

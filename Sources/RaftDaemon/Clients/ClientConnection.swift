@@ -85,7 +85,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         }
         if hub.isDraining { return refuse(Goodbye(.stopping, "this node is shutting down")) }
         deadline = hub.eventLoop.assumeIsolated().scheduleTask(in: hub.limits.helloTimeout.timeAmount) { [self] in
-            refuse(Goodbye(.late, "the hello did not arrive in time"))
+            refuse(Goodbye(.late, "the handshake timed out"))
         }
     }
 
@@ -153,14 +153,14 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
                 guard let message = try decoder.nextFromClient() else { break }
                 hasFinishedFrame = true
                 if let owner, let objection = hub.objection(owner) {
-                    throw Goodbye(.refused, "the certificate of \(owner) does not count: \(objection)")
+                    throw Goodbye(.refused, "the certificate of \(owner) is not accepted: \(objection)")
                 }
                 switch message {
                 case .request(let id, let request):
-                    guard case .open = phase else { throw Goodbye(.format, "unexpected request before the hello") }
+                    guard case .open = phase else { throw Goodbye(.format, "unexpected request before the handshake") }
                     handle(request, id, bytes: held - decoder.heldBytes)
                 case .hello(let hello):
-                    guard case .greeting = phase else { throw Goodbye(.format, "unexpected second hello") }
+                    guard case .greeting = phase else { throw Goodbye(.format, "unexpected second handshake") }
                     try answer(hello)
                 }
             }
@@ -226,7 +226,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
             outbound.moveWriterIndex(to: before)
             ClientFrameEncoder.append(ClientResponse(.error(shortened(response))), id: call.id, to: &outbound)
         }
-        // The machine may answer thousands of commands in a row before this tick ends.
+        // The state machine may answer thousands of commands in a row before this tick ends.
         if outbound.readableBytes > hub.limits.pausingUnsentBytes { write() }
         let left = outbound.readableBytes
         if left > hub.limits.maximumUnsentBytes || left > hub.limits.pausingUnsentBytes && !hub.unread.hasRoom {

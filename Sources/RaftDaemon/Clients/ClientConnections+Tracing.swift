@@ -5,7 +5,7 @@ import RaftTracing
 
 // Requests about the node's trace levels and recording.
 extension ClientConnections {
-    /// The greatest number of bytes of a recording in one answer.
+    /// The maximum number of bytes of a recording in one answer.
     private static let recordingBytes = 1 << 16
 
     /// Changes trace levels, or only returns them.
@@ -19,7 +19,7 @@ extension ClientConnections {
                 tracer.setLevel(level)
             } else if !tracer.setLevel(level, of: module) {
                 let names = tracer.levels.map(\.module).filter { !$0.isEmpty }.joined(separator: ", ")
-                return .error(RaftError(.refused, "there is no module “\(module)”, only \(names)", outcome: .rejected))
+                return .error(RaftError(.refused, "unknown module “\(module)”; accepted: \(names)", outcome: .rejected))
             }
             tracer.notice(
                 .levelChanged,
@@ -33,7 +33,7 @@ extension ClientConnections {
                 modules: tracer.levels.map { TraceLevels.Module(name: $0.module, level: $0.level) }))
     }
 
-    /// Limits how long a client can raise a trace level. A forgotten one would fill the journal.
+    /// Limits how long a client can raise a trace level. A forgotten one would flood the log.
     private func scheduleReturn(to levels: [(module: String, level: TraceLevel)]) {
         let levels = formerLevels?.levels ?? levels
         keepLevels()

@@ -2,24 +2,24 @@ import RaftClient
 
 /// The limits and permissions of the client listener. Each property says what happens when its limit is reached.
 package struct ClientLimits: Hashable, Sendable {
-    /// The greatest number of connected clients. Further clients get an error and are closed. A few more places are
+    /// The maximum number of connected clients. Further clients get an error and are closed. A few more places are
     /// reserved for operators.
     package var maximumConnections = 4096
-    /// The greatest number of connections, including those without a hello and those that are being refused. Further
+    /// The maximum number of connections, including those without a hello and those that are being refused. Further
     /// connections are closed without a message. See also `effectiveSockets`.
     package var maximumSockets = Int.max
-    /// The greatest number of unanswered requests per connection. When it is reached, the node stops reading from the
+    /// The maximum number of unanswered requests per connection. When it is reached, the node stops reading from the
     /// connection. A large request counts once for each 4 KiB. A request for status, members or metrics counts as a
     /// sixteenth of the limit.
     package var maximumInFlight = 4096
-    /// The greatest size of all unanswered requests together, in bytes. Further requests are refused as overloaded.
+    /// The maximum size of all unanswered requests together, in bytes. Further requests are refused as overloaded.
     package var maximumRequestBytes: Int
-    /// The greatest number of client sessions that one client uses, over all its connections. Further sessions are
-    /// refused as overloaded. A client is a process on this machine, or a host over TCP.
+    /// The maximum number of client sessions that one client uses, over all its connections. Further sessions are
+    /// refused as overloaded. A client is a process on this host, or a host over TCP.
     package var maximumSessions = 1024
     /// The greatest frame length in bytes. The connection is closed when a longer frame begins.
     package var maximumFrameBytes: Int
-    /// The greatest size of all incomplete frames together, in bytes. When it is exceeded, the connection with the
+    /// The maximum size of all incomplete frames together, in bytes. When it is exceeded, the connection with the
     /// oldest incomplete frame is closed.
     package var maximumUnfinishedBytes: Int
     /// How long a frame may take to arrive completely. Then its connection is closed.
@@ -29,7 +29,7 @@ package struct ClientLimits: Hashable, Sendable {
     package var pausingUnsentBytes = 4 << 20
     /// The size of unsent answers, in bytes, at which a connection is closed, because its client reads too slowly.
     package var maximumUnsentBytes = 256 << 20
-    /// The greatest size of unsent answers of all connections together, in bytes. Further queries fail as overloaded.
+    /// The maximum size of unsent answers of all connections together, in bytes. Further queries fail as overloaded.
     package var maximumUnreadBytes = 64 << 20
     /// How long a client may take to send its hello. Then its connection is closed.
     package var helloTimeout: Duration = .seconds(5)

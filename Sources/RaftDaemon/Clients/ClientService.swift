@@ -9,8 +9,8 @@ package protocol ClientService: Sendable {
     /// The name of the state machine, as in the setting `machine.module`.
     var machineName: String { get }
 
-    /// Proposes a command. If the machine cannot decode it, it is refused before, because every node would fail to
-    /// decode it.
+    /// Proposes a command. If the state machine cannot decode it, it is refused before, because every node would fail
+    /// to decode it.
     /// - Parameters:
     ///   - call: The position of the command in its client session; nil without a session. In a session, the result is
     ///     that of the first attempt that was applied.
@@ -28,15 +28,15 @@ package protocol ClientService: Sendable {
 
     /// Runs a query on the state machine.
     /// - Parameters:
-    ///   - room: Called just before the machine answers. If it reports that the answer does not fit, the query fails as
-    ///     overloaded.
+    ///   - room: Called just before the state machine answers. If it reports that the answer does not fit, the query
+    ///     fails as overloaded.
     ///   - completion: May run on the state machine's queue, so it must be short.
     func query(
         _ query: [UInt8], _ guarantee: ReadGuarantee, trace: TraceContext?,
         room: @escaping @Sendable () -> AnswerRoom,
         completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void)
 
-    /// Translates between JSON and the machine's codec.
+    /// Translates between JSON and the state machine's codec.
     func translate(
         _ bytes: [UInt8], _ translation: ClientRequest.Translation,
         completion: @escaping @Sendable (Result<[UInt8], CommandRefused>) -> Void)

@@ -54,7 +54,10 @@ struct RaftClientService: ClientService {
         @Sendable func answer(from machine: AnyStateMachine) {
             completion(
                 room() == .none
-                    ? .failure(RaftError(.overloaded, "earlier answers have not been read: read them first"))
+                    ? .failure(
+                        RaftError(
+                            .overloaded,
+                            "the client has too many unread answers: read them before sending more requests"))
                     : Self.answer(query, from: machine))
         }
         raft.readForClient(guarantee, trace: trace) { [answerer] result in

@@ -8,7 +8,7 @@ import RaftSockets
 /// that other clients can open sessions too.
 struct SessionOpenings {
     enum Client: Hashable {
-        /// A process on this machine.
+        /// A process on this host.
         case process(PeerCredentials)
         /// A host that connects over TCP.
         case host(String)

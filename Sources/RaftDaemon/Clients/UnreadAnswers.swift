@@ -2,8 +2,9 @@ import Synchronization
 
 /// Counts the bytes of answers that clients have not read yet, for one connection or for all together.
 ///
-/// The size of an answer is known only when it has been made on the machine's queue, where thousands of queries may be
-/// answered in a row. So each query first checks this count, and fails as *overloaded* if too many bytes are unread.
+/// The size of an answer is known only when it has been made on the state machine's queue, where thousands of queries
+/// may be answered in a row. So each query first checks this count, and fails as *overloaded* if too many bytes are
+/// unread.
 final class UnreadAnswers: Sendable {
     private let bytes = Atomic<Int>(0)
     private let limit: Int

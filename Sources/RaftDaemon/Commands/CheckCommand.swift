@@ -5,8 +5,8 @@ import Glibc
 struct CheckCommand: DaemonCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Prints the effective configuration with the origin of each value, or the first mistake.",
-        discussion: "Starts no node. Exits 0, or 64 if the configuration is wrong.")
+        abstract: "Prints the effective settings with the origin of each value, or the first error.",
+        discussion: "Starts no node. Exits 0, or 64 if a setting is invalid.")
 
     @OptionGroup var options: ConfigurationOptions
 

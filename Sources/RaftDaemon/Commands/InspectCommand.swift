@@ -29,7 +29,7 @@ struct InspectCommand: DaemonCommand {
 
     func validate() throws {
         if (dataDirectory == nil) == (config == nil) {
-            throw ValidationError("name either a data directory, or a configuration with --config")
+            throw ValidationError("name either a data directory, or a configuration file with --config")
         }
     }
 

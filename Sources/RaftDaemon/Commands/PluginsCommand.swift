@@ -4,9 +4,9 @@ import ArgumentParser
 struct PluginsCommand: DaemonCommand {
     static let configuration = CommandConfiguration(
         commandName: "plugins",
-        abstract: "Lists the modules that a configuration can choose from.")
+        abstract: "Lists the modules that the settings can select.")
 
-    @Flag(help: "Print the keys of the configuration and their accepted values instead, as a table in Markdown.")
+    @Flag(help: "Print the keys of all settings and their accepted values instead, as a table in Markdown.")
     var keys = false
 
     @Flag(help: "Print the metrics that a node publishes instead, as a table in Markdown.")

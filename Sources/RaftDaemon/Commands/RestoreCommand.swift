@@ -22,7 +22,7 @@ struct RestoreCommand: DaemonCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The address at which other members will reach this node. (default: the one in the configuration)",
+            "The address at which other members will reach this node. (default: the one in the settings)",
             valueName: "address"))
     var address: String?
 

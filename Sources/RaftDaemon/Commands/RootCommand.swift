@@ -6,8 +6,9 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
         CommandConfiguration(
             commandName: Program.name,
             abstract: "A node of a Raft cluster.",
-            discussion: "Exit codes: 0 done, 1 failed, 64 usage or configuration, 65 missing or outdated data, 70 the "
-                + "node stopped itself.",
+            discussion:
+                "Exit codes: 0 done, 1 failed, 64 usage or settings, 65 missing or outdated data, 70 the node stopped "
+                + "after an error.",
             version: "\(Program.name) \(Program.version)",
             subcommands: [
                 RunCommand.self, CheckCommand.self, InspectCommand.self, RecoverCommand.self, RestoreCommand.self,

@@ -9,9 +9,10 @@ import UnixSignals
 struct RunCommand: DaemonCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Runs the node until SIGTERM or SIGINT. SIGHUP reads the configuration again.",
-        discussion: "Exits 0 after a shutdown, 1 if the node cannot start, 64 if the configuration is wrong, 65 if the "
-            + "data is missing, outdated or a copy and no other member can help, 70 if the node stopped itself.")
+        abstract: "Runs the node until SIGTERM or SIGINT. SIGHUP reloads the settings.",
+        discussion: "Exits 0 after a shutdown, 1 if the node cannot start, 64 if a setting is invalid, 65 if the "
+            + "data is missing, outdated or a copy and no other member can help, 70 if the node stopped after an error."
+    )
 
     @OptionGroup var options: ConfigurationOptions
 

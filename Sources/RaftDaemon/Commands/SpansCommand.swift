@@ -9,7 +9,7 @@ struct SpansCommand: DaemonCommand {
         discussion: "Reads the files that tracing.spansFile and raftctl --spans write. Shows each trace as one tree, "
             + "also if several processes recorded it.")
 
-    @Argument(help: ArgumentHelp("A file with spans, in the format OTLP JSON.", valueName: "file"))
+    @Argument(help: ArgumentHelp("A file with spans, in OTLP JSON format.", valueName: "file"))
     var files: [String] = []
 
     @Option(help: ArgumentHelp("Only this trace: 32 hexadecimal digits.", valueName: "id"))

@@ -21,7 +21,7 @@ enum AdvertisedAddresses {
     ///   - members: The addresses at which other members reach the node.
     static func forClients(given: [String], listening: [String], members: [String]) -> [String] {
         guard given.isEmpty else { return given }
-        // Members with Unix domain sockets all run on this machine.
+        // Members with Unix domain sockets all run on this host.
         let hosts = members.compactMap { host(of: $0) ?? ($0.hasPrefix("unix:") ? "127.0.0.1" : nil) }
         var addresses: [String] = []
         for text in listening {
@@ -34,11 +34,11 @@ enum AdvertisedAddresses {
             if let known, !addresses.contains(known) { addresses.append(known) }
         }
         if !members.contains(where: isReachableFromOutside) { return addresses }
-        // Clients use the first address, and a path is useless on another machine.
+        // Clients use the first address, and a path is useless on another host.
         return addresses.filter { $0.hasPrefix("tcp:") } + addresses.filter { !$0.hasPrefix("tcp:") }
     }
 
-    /// Returns whether programs on other machines can connect to `address`.
+    /// Returns whether programs on other hosts can connect to `address`.
     static func isReachableFromOutside(_ address: String) -> Bool {
         guard let address = try? RaftAddress(address), case .tcp = address.kind else { return false }
         return !address.isLoopback && !address.isWildcard

@@ -98,7 +98,7 @@ package struct ConfigurationSettings: Sendable {
         }
         guard let value = convert(entry.value) else {
             throw ConfigurationError(
-                key: name, at: entry.origin, "is read as another type than declared, which is \(key.type.accepted)")
+                key: name, at: entry.origin, "is read with the wrong type; it is declared as \(key.type.accepted)")
         }
         return value
     }

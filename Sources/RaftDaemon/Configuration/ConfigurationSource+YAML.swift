@@ -132,7 +132,7 @@ extension ConfigurationSource {
         case (.scalar(let scalar), .list):
             throw wrong(isNull(node) ? "has no value" : "“\(scalar.string)” is not a list: write it in [ ]")
         case (.sequence, _): throw wrong("is a list, but must be one value")
-        default: throw wrong("has keys, but must be one value")
+        default: throw wrong("is a mapping, but must be one value")
         }
     }
 

@@ -80,7 +80,9 @@ struct ConfigurationSource: Sendable {
                     if origin == .standard { return text }
                     throw ConfigurationError(
                         key: key.name, at: origin,
-                        "“\(text)” is relative, but a configuration from a pipe has no folder: write the absolute path")
+                        "“\(text)” is relative, but settings from a pipe have no base directory: write the absolute "
+                            + "path"
+                    )
                 }
                 return text[..<path.startIndex] + whole
             }

@@ -19,8 +19,8 @@ extension NodeConfiguration {
             guard machine.type != expected else { continue }
             throw ConfigurationProblem(
                 "machine.module",
-                "is \(machineModule), but gateway \(name) serves a \(expected): choose another machine, or remove the "
-                    + "section gateways.\(name)")
+                "is \(machineModule), but gateway \(name) serves a \(expected): choose another state machine, or "
+                    + "remove the section gateways.\(name)")
         }
     }
 
@@ -144,7 +144,7 @@ extension NodeConfiguration {
         {
             add(
                 "clients.listen",
-                "is open to other machines, but clients there do not learn this node's address: set clients.advertise")
+                "is open to other hosts, but clients there do not learn this node's address: set clients.advertise")
         }
         if tls != nil {
             for key in ["transport.unix.allowInsecureTCP", "clients.allowInsecureTCP", "metrics.allowInsecureTCP"]

@@ -31,13 +31,13 @@ package struct NodeConfiguration: Sendable {
     package var clientsDrain: UInt64
     /// The addresses on which metrics are served over HTTP.
     package var metricsListen: [String]
-    /// Whether metrics are served over TCP in clear text, also to other machines (rule N3).
+    /// Whether metrics are served over TCP in clear text, also to other hosts (rule N3).
     package var metricsAllowInsecureTCP: Bool
     /// The time between two reports to the backend of swift-metrics, in nanoseconds.
     package var metricsInterval: UInt64
     /// The files with which the node proves its identity over TCP; nil if the settings have none.
     package var tls: TLSFiles?
-    /// How long a connection may go on after its certificates were replaced, in nanoseconds.
+    /// How long a connection may stay open after its certificates were replaced, in nanoseconds.
     package var tlsMaximumAge: UInt64
     package var machineModule: String
     /// The gateways that run, which are those with a section in the settings.
@@ -51,7 +51,7 @@ package struct NodeConfiguration: Sendable {
     package var traceLevel: TraceLevel
     /// The trace levels of single modules.
     package var traceModules: [ConfiguredLevel]
-    /// The greatest number of records per second and level; 0 for no limit.
+    /// The maximum number of records per second and level; 0 for no limit.
     package var recordsPerSecond: Int
     /// The number of events that the flight recorder keeps; 0 for no recorder.
     package var recorderEvents: Int
@@ -73,7 +73,7 @@ package enum SpanOutput: String, Hashable, Sendable, CaseIterable {
     case none
     /// The trace sink, with one record for each span.
     case sink
-    /// A file in the format OTLP JSON.
+    /// A file in OTLP JSON format.
     case otlp
 }
 

@@ -15,11 +15,11 @@ extension ConfigurationTable {
             ConfigurationKey(
                 "cluster", .name, default: "raft",
                 summary: "The name of the cluster; nodes with another name are refused"),
-            ConfigurationKey("node.id", .integer(in: 1...Int.max), summary: "The number of this node in the cluster"),
+            ConfigurationKey("node.id", .integer(in: 1...Int.max), summary: "The id of this node in the cluster"),
             ConfigurationKey("node.data", .path, summary: "The data directory of this node, for storage on disk"),
             ConfigurationKey(
                 "node.mark", .path,
-                summary: "The file that shows whether the data is complete, best on another disk than the data; if not "
+                summary: "The file that detects lost or outdated data, ideally on another disk than the data; if not "
                     + "set, node.data with .mark, or raft.mark in the volume of a container"),
             ConfigurationKey(
                 "node.handover", .duration(in: .zero...minute), default: "5s",
@@ -51,7 +51,7 @@ extension ConfigurationTable {
             ConfigurationKey(
                 "clients.maximumConnections", .integer(in: 1...1 << 20),
                 default: .integer(ClientLimits().maximumConnections),
-                summary: "The greatest number of connected clients; further clients are refused"),
+                summary: "The maximum number of connected clients; further clients are refused"),
             ConfigurationKey(
                 "clients.drain", .duration(in: .zero...minute), default: "5s",
                 summary: "How long a stopping node waits for pending answers"),
@@ -62,18 +62,19 @@ extension ConfigurationTable {
             ConfigurationKey("tls.key", .path, summary: "The private key of tls.certificate, as a PEM file"),
             ConfigurationKey(
                 "tls.authorities", .path,
-                summary: "The certificates of the authorities that sign those of nodes and clients, as a PEM file"),
+                summary: "The certificate authorities that issue the certificates of nodes and clients, as a PEM file"),
             ConfigurationKey(
                 "tls.revokedKeys",
                 .list("a list of SHA-256 fingerprints of public keys, each of 64 hexadecimal digits") {
                     KeyFingerprint($0) == nil ? KeyFingerprint.complaint : nil
                 },
                 default: [],
-                summary: "Stolen keys of members, clients or authorities; their certificates are refused, and a reload "
-                    + "ends their connections"),
+                summary:
+                    "Revoked keys of members, clients or certificate authorities; their certificates are refused, and "
+                    + "a reload ends their connections"),
             ConfigurationKey(
                 "tls.maximumAge", .duration(in: .seconds(1)...hour * 24), default: "1h",
-                summary: "How long a connection may go on after its certificates were replaced"),
+                summary: "How long a connection may stay open after its certificates were replaced"),
             ConfigurationKey(
                 "machine.module", .choice(names(.machine)), default: names(.machine).first.map { .text($0) },
                 summary: "The state machine of the cluster"),
@@ -101,8 +102,10 @@ extension ConfigurationTable {
                 summary: "The range of random election timeouts; the shortest is at least twice the heartbeat"),
             ConfigurationKey(
                 "raft.electionPriority", .integer(in: 0...10), default: .integer(standard.electionPriority),
-                summary: "10 for a normal node; with a lower priority this node campaigns later, and hands leadership "
-                    + "to a sound node with a higher one"),
+                summary:
+                    "10 for a normal node; with a lower priority this node campaigns later, and hands leadership over "
+                    + "to a healthy node with a higher priority"
+            ),
             ConfigurationKey(
                 "raft.diskStall", .duration(in: .milliseconds(2)...hour),
                 default: .text(DurationText(standard.diskStall).description),
@@ -115,7 +118,7 @@ extension ConfigurationTable {
             ConfigurationKey(
                 "raft.snapshotInterval", .duration(in: .zero...hour * 24),
                 default: .text(DurationText(standard.snapshotInterval).description),
-                summary: "The time between two snapshots, at least 1s; 0s to take none by time"),
+                summary: "The time between two snapshots, at least 1s; 0s disables this trigger"),
             ConfigurationKey(
                 "raft.sessionTimeout", .duration(in: .seconds(1)...hour * 8760),
                 default: .text(DurationText(standard.sessionTimeout).description),
@@ -131,7 +134,8 @@ extension ConfigurationTable {
         keys += [
             ConfigurationKey(
                 "tracing.sink", .choice(["auto"] + names(.sink)), default: "auto",
-                summary: "The sink for trace records; auto is journald if standard error is the journal, else stderr"),
+                summary: "The sink for trace records; auto is journald if standard error goes to journald, else "
+                    + "stderr"),
             ConfigurationKey(
                 "tracing.level", .choice(TraceLevel.allCases.map(\.name)), default: "info",
                 summary: "The lowest level that is recorded"),
@@ -140,7 +144,7 @@ extension ConfigurationTable {
                 summary: "The addresses on which the node answers GET /metrics over HTTP"),
             ConfigurationKey(
                 "metrics.allowInsecureTCP", .boolean, default: false,
-                summary: "Serve metrics over TCP in clear text, also to other machines, and also if the node has "
+                summary: "Serve metrics over TCP in clear text, also to other hosts, and also if the node has "
                     + "certificates"),
             ConfigurationKey(
                 "metrics.interval", .duration(in: .milliseconds(100)...hour), default: "10s",
@@ -154,7 +158,7 @@ extension ConfigurationTable {
                 summary: "The levels of single modules: core, storage, transport, clients, machine, gateways"),
             ConfigurationKey(
                 "tracing.recordsPerSecond", .integer(in: 0...1_000_000_000), default: 5000,
-                summary: "The greatest number of trace records per second and level; further ones are dropped and "
+                summary: "The maximum number of trace records per second and level; further ones are dropped and "
                     + "counted; 0 for no limit"),
             ConfigurationKey(
                 "tracing.recorderEvents", .integer(in: 0...1_048_576), default: 8192,
@@ -168,12 +172,13 @@ extension ConfigurationTable {
                 summary: "The destination of spans: sink for the trace sink, otlp for the file tracing.spansFile"),
             ConfigurationKey(
                 "tracing.spansFile", .path,
-                summary: "The file for spans, in the format OTLP JSON for the OpenTelemetry collector; it grows to "
+                summary: "The file for spans, in OTLP JSON format for the OpenTelemetry collector; it grows to "
                     + "1 GiB unless it is rotated"),
             ConfigurationKey(
                 "tracing.sampleOneIn", .integer(in: 0...1_000_000_000), default: 0,
-                summary: "Trace one of this many requests without a trace context; 0 for none; elections and snapshots "
-                    + "are always traced"),
+                summary:
+                    "The sampling interval: trace one in N requests that have no trace context; 0 for none; elections "
+                    + "and snapshots are always traced"),
         ]
         keys += modules.flatMap { module in
             module.settings.map { key in

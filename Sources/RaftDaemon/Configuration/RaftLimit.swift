@@ -14,66 +14,69 @@ struct RaftLimit: Sendable {
     static let all: [RaftLimit] = [
         RaftLimit(
             name: "leaseDrift", path: \.leaseDrift, isBytes: false, range: 0...100,
-            summary: "The greatest difference in speed between the clocks of two nodes, in percent; 100 for no leases"),
+            summary: "The maximum clock drift between two nodes, in percent; 100 for no leases"),
         RaftLimit(
             name: "maximumCommandBytes", path: \.maximumCommandBytes, isBytes: true, range: 1...1 << 28,
-            summary: "The greatest size of a command"),
+            summary: "The maximum size of a command"),
         RaftLimit(
             name: "maximumUncommittedBytes", path: \.maximumUncommittedBytes, isBytes: true, range: 1...1 << 31,
-            summary: "The greatest size of all uncommitted entries on a leader; further proposals are refused"),
+            summary: "The maximum size of all uncommitted entries on a leader; further proposals are refused"),
         RaftLimit(
             name: "maximumRequestBytes", path: \.maximumRequestBytes, isBytes: true, range: 1...1 << 28,
-            summary: "The greatest size of the entries in one request to a peer; a larger entry is sent alone"),
+            summary: "The maximum size of the entries in one request to a peer; a larger entry is sent alone"),
         RaftLimit(
             name: "windowEntries", path: \.windowEntries, isBytes: false, range: 1...1 << 24,
-            summary: "The greatest number of unacknowledged entries per peer"),
+            summary: "The maximum number of unacknowledged entries per peer"),
         RaftLimit(
             name: "windowBytes", path: \.windowBytes, isBytes: true, range: 1...1 << 31,
-            summary: "The greatest size of all unacknowledged entries per peer"),
+            summary: "The maximum size of all unacknowledged entries per peer"),
         RaftLimit(
             name: "windowRequests", path: \.windowRequests, isBytes: false, range: 1...1 << 16,
-            summary: "The greatest number of unacknowledged requests per peer"),
+            summary: "The maximum number of unacknowledged requests per peer"),
         RaftLimit(
             name: "cacheBytes", path: \.cacheBytes, isBytes: true, range: 1 << 16...1 << 40,
             summary: "The size of the recent entries that stay in memory"),
         RaftLimit(
             name: "inboxCalls", path: \.inboxCalls, isBytes: false, range: 1...1 << 24,
-            summary: "The greatest number of waiting proposals and reads; further ones are refused"),
+            summary: "The maximum number of waiting proposals and reads; further ones are refused"),
         RaftLimit(
             name: "inboxMessages", path: \.inboxMessages, isBytes: false, range: 16...1 << 24,
-            summary: "The greatest number of waiting messages from peers; further ones are dropped"),
+            summary: "The maximum number of waiting messages from peers; further ones are dropped"),
         RaftLimit(
             name: "applyBatch", path: \.applyBatch, isBytes: false, range: 1...1 << 20,
-            summary: "The greatest number of entries that the state machine applies in one step"),
+            summary: "The maximum number of entries that the state machine applies in one step"),
         RaftLimit(
             name: "snapshotEntries", path: \.snapshotEntries, isBytes: false, range: 0...1 << 40,
-            summary: "The number of entries between two snapshots; 0 to take none by number"),
+            summary: "The number of entries between two snapshots; 0 disables this trigger"),
         RaftLimit(
             name: "snapshotBytes", path: \.snapshotBytes, isBytes: true, range: 0...1 << 40,
-            summary: "The size of the entries between two snapshots; 0 to take none by size"),
+            summary: "The size of the entries between two snapshots; 0 disables this trigger"),
         RaftLimit(
             name: "snapshotRetained", path: \.snapshotRetained, isBytes: false, range: 0...1 << 40,
             summary: "The number of entries before a snapshot that stay in the log, for followers that are behind"),
         RaftLimit(
             name: "snapshotPinned", path: \.snapshotPinned, isBytes: false, range: 0...1 << 40,
-            summary: "The greatest number of entries that a leader keeps for followers that are catching up"),
+            summary: "The maximum number of entries that a leader keeps for followers that are catching up"),
         RaftLimit(
             name: "snapshotChunkBytes", path: \.snapshotChunkBytes, isBytes: true, range: 1...1 << 26,
             summary: "The size of a snapshot chunk, which is one message; at most raft.maximumRequestBytes"),
         RaftLimit(
             name: "snapshotWindow", path: \.snapshotWindow, isBytes: false, range: 1...1024,
-            summary: "The greatest number of unacknowledged snapshot chunks per peer"),
+            summary: "The maximum number of unacknowledged snapshot chunks per peer"),
         RaftLimit(
             name: "snapshotRate", path: \.snapshotRate, isBytes: true, range: 0...1 << 40,
-            summary: "The greatest speed of a snapshot transfer, in bytes per second; 0 for no limit"),
+            summary: "The maximum rate of a snapshot transfer, in bytes per second; 0 for no limit"),
         RaftLimit(
             name: "maximumSessions", path: \.maximumSessions, isBytes: false, range: 1...1 << 20,
-            summary: "The greatest number of client sessions; a new one replaces an unused one, or is refused"),
+            summary: "The maximum number of client sessions; a new one replaces an unused one, or is refused"),
         RaftLimit(
             name: "sessionResults", path: \.sessionResults, isBytes: false, range: 1...1 << 20,
             summary: "The number of results that a client session keeps until its client has received them"),
         RaftLimit(
             name: "sessionResultBytes", path: \.sessionResultBytes, isBytes: true, range: 1...1 << 30,
-            summary: "The size of the results that a client session keeps; all together keep at most 64 times as much"),
+            summary:
+                "The size of the results that a client session keeps; all sessions together keep at most 64 times this "
+                + "size"
+        ),
     ]
 }

@@ -2,7 +2,7 @@
 ///
 /// Each line shows a span: its start after the first span and its duration, in microseconds, then the node that
 /// recorded it, its name and its fields. A span whose parent was not recorded is at the top level. Times come from the
-/// clock of each machine.
+/// clock of each host.
 package struct SpanTree: Hashable, Sendable, CustomStringConvertible {
     package var trace: String
     package var spans: [WrittenSpan]

@@ -39,7 +39,7 @@ package struct WrittenSpan: Hashable, Sendable {
             }
         }
         guard readable > 0 || unreadable == 0 else {
-            throw SpanReadingError(message: "\(path) has no spans in the format OTLP JSON")
+            throw SpanReadingError(message: "\(path) has no spans in OTLP JSON format")
         }
         return (spans, unreadable)
     }

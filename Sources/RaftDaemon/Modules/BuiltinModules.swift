@@ -7,7 +7,7 @@ import RaftTracingJournald
 import RaftTransportUnix
 
 extension RaftModule {
-    /// The key-value machine `keyvalue`, which `raftctl put` and `raftctl get` talk to.
+    /// The key-value state machine `keyvalue`, which `raftctl put` and `raftctl get` talk to.
     public static let keyValue = machine("keyvalue") { _ in KeyValueMachine() }
 
     /// The modules that every daemon has.

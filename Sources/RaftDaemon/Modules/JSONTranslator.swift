@@ -2,31 +2,31 @@ import FoundationEssentials
 import RaftClient
 import RaftCore
 
-/// Translates between JSON and the codec of a machine, for clients that do not know its types. Works for types that are
-/// `Codable`.
+/// Translates between JSON and the codec of a state machine, for clients that do not know its types. Works for types
+/// that are `Codable`.
 struct JSONTranslator: Sendable {
     private let command, output, query, answer: @Sendable ([UInt8]) throws -> [UInt8]
 
-    /// - Parameter name: What errors call the machine.
+    /// - Parameter name: What errors call the state machine.
     init<Machine: StateMachine>(_: Machine.Type, named name: String) {
         command = { json in
             var bytes: [UInt8] = []
-            try Machine.encodeCommand(Self.decode(json, "machine \(name) expects a command"), into: &bytes)
+            try Machine.encodeCommand(Self.decode(json, "state machine \(name) expects a command"), into: &bytes)
             return bytes
         }
         query = { json in
             guard Machine.Query.self != Never.self else {
-                throw CommandRefused("machine \(name) answers no queries")
+                throw CommandRefused("state machine \(name) answers no queries")
             }
             var bytes: [UInt8] = []
-            try Machine.encodeQuery(Self.decode(json, "machine \(name) expects a query"), into: &bytes)
+            try Machine.encodeQuery(Self.decode(json, "state machine \(name) expects a query"), into: &bytes)
             return bytes
         }
         output = { try Self.encode($0.withUnsafeBytes { try Machine.decodeOutput($0) }) }
         answer = { try Self.encode($0.withUnsafeBytes { try Machine.decodeAnswer($0) }) }
     }
 
-    /// - Throws: The reason, in one line that says what the machine expects.
+    /// - Throws: The reason, in one line that says what the state machine expects.
     func translate(_ bytes: [UInt8], _ translation: ClientRequest.Translation) throws(CommandRefused) -> [UInt8] {
         do {
             return switch translation {

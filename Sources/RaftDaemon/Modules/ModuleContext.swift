@@ -40,7 +40,7 @@ public struct ModuleContext: Sendable {
     public var node: NodeID { configuration.id }
     /// The addresses at which this node listens for other members (`transport.listen`).
     public var listen: [String] { configuration.listen }
-    /// The greatest number of clients that a gateway may serve at a time. With more, the node could run out of open
+    /// The maximum number of clients that a gateway may serve at a time. With more, the node could run out of open
     /// files and stop.
     public var maximumConnections: Int { DescriptorBudget(for: configuration).clients }
 

@@ -21,7 +21,8 @@ package struct ModuleRegistry: Sendable {
         for (position, module) in modules.enumerated() {
             try Self.check(name: module.name, of: "\(module.kind) module")
             guard module.kind != .sink || module.name != "auto" else {
-                throw DaemonError(.usage, "a trace sink cannot be named auto, which stands for a choice among them")
+                throw DaemonError(
+                    .usage, "a trace sink cannot be named auto, because that name selects a sink automatically")
             }
             if modules[..<position].contains(where: { $0.kind == module.kind && $0.name == module.name }) {
                 throw DaemonError(.usage, "there are two \(module.kind) modules \(module.name): rename one of them")
@@ -29,7 +30,7 @@ package struct ModuleRegistry: Sendable {
         }
         guard modules.contains(where: { $0.kind == .machine }) else {
             throw DaemonError(
-                .usage, "daemon \(daemon) has no machine: add one to its modules, as in .machine(\"counter\")")
+                .usage, "daemon \(daemon) has no state machine: add one to its modules, as in .machine(\"counter\")")
         }
         table = ConfigurationTable(daemon: daemon, modules: modules)
         var variables: [String: String] = [:]

@@ -2,7 +2,7 @@ public import RaftCore
 public import RaftTracing
 public import ServiceLifecycle
 
-/// A part of a daemon that its settings can choose: a machine, a storage, a transport, a gateway or a trace sink.
+/// A part of a daemon that its settings can choose: a state machine, a storage, a transport, a gateway or a trace sink.
 ///
 /// The settings of a module are under its name: `storage: { module: file, file: { spareBytes: 4MiB } }`. The
 /// parameter `settings` declares them by their names without a section, and `make` reads them from its
@@ -57,11 +57,11 @@ public struct RaftModule: Sendable {
     /// The section of the module's own settings: `storage.file`.
     var section: String { "\(kind.section).\(name)" }
 
-    /// A machine that the cluster can run, chosen by `machine.module`.
+    /// A state machine that the cluster can run, chosen by `machine.module`.
     /// - Parameters:
     ///   - settings: Only for values that do not change what commands do, such as a log level. If they do, nodes with
     ///     different settings silently get different states: change such a value by a command.
-    ///   - make: Returns the machine in its first state, which must be the same on every node.
+    ///   - make: Returns the state machine in its first state, which must be the same on every node.
     public static func machine<Machine: StateMachine>(
         _ name: String, settings: [ConfigurationKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> Machine
@@ -115,8 +115,9 @@ public struct RaftModule: Sendable {
     /// It starts when the node serves, and is asked to stop before the node hands over its leadership. When it fails,
     /// the daemon stops.
     /// - Parameters:
-    ///   - machine: The type of the machine that the gateway serves. The configuration must choose such a machine.
-    ///   - make: Returns the service. Its second argument is the machine, replicated by the cluster.
+    ///   - machine: The type of the state machine that the gateway serves. The configuration must choose such a state
+    ///     machine.
+    ///   - make: Returns the service. Its second argument is the state machine, replicated by the cluster.
     public static func gateway<Machine: StateMachine>(
         _ name: String, settings: [ConfigurationKey] = [], machine: Machine.Type,
         make: @escaping @Sendable (ModuleContext, any Replicated<Machine>) throws -> any Service

@@ -44,7 +44,7 @@ enum UnixAddresses {
     ///   - deed: The damage that a program could do which connects.
     ///   - key: The setting that gives permission.
     static func clearText(_ address: RaftAddress, lets deed: String, allowedBy key: String) -> String {
-        let others = address.isLoopback ? "any user of this machine" : "anybody on the network"
+        let others = address.isLoopback ? "any user of this host" : "anybody on the network"
         return "\(address) is TCP in clear text, and \(others) could \(deed): use a Unix socket, give the node "
             + "certificates with tls.certificate, or set \(key) to true if you trust everybody who can connect"
     }
@@ -65,7 +65,7 @@ struct AddressSetting {
     func checkReachable() throws(ConfigurationProblem) {
         guard try address().isWildcard else { return }
         throw problem(
-            "\(text) means every address of a host, and no program can connect to it: write the host's own address or "
+            "\(text) is a wildcard address, and no program can connect to it: write the host's own address or "
                 + "name here, and \(text) where the node listens")
     }
 

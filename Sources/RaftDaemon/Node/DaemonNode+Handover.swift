@@ -5,7 +5,7 @@ import RaftTracing
 import Synchronization
 
 extension DaemonNode {
-    /// Transfers leadership to another voter before a leader stops, so that clients do not wait for an election
+    /// Hands leadership over to another voter before a leader stops, so that clients do not wait for an election
     /// (D§3.10). Returns after `node.handover` at the latest. Uses callbacks, because the task may be cancelled
     /// already.
     func handOver() async {
@@ -29,7 +29,7 @@ extension DaemonNode {
         reporter.alarms.cancel(ServiceAlarm.handover)
     }
 
-    /// Transfers leadership to the best voter.
+    /// Hands leadership over to the best voter.
     /// - Parameter completion: Receives the error if this node is the leader and no other node takes over; otherwise
     ///   nil.
     private func transfer(attempts: Int, completion: @escaping @Sendable (String?) -> Void) {

@@ -14,11 +14,11 @@ extension DaemonNode {
 
         /// The result in one line.
         package var description: String {
-            if let refusal { return "the configuration was not changed: \(refusal)" }
+            if let refusal { return "the settings were not changed: \(refusal)" }
             var parts: [String] = []
             if !adopted.isEmpty { parts.append("in effect now: \(adopted.joined(separator: ", "))") }
             if !deferred.isEmpty { parts.append("in effect after a restart: \(deferred.joined(separator: ", "))") }
-            return "the configuration was read again; "
+            return "the settings were reloaded; "
                 + (parts.isEmpty ? "nothing has changed" : parts.joined(separator: "; "))
         }
     }
@@ -44,7 +44,7 @@ extension DaemonNode {
             outcome.refusal = "\(error)".onOneLine
             tracer.error(.configurationRefused, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
         }
-        var problems = outcome.refusal.map { ["configuration not reloaded: \($0)"] } ?? []
+        var problems = outcome.refusal.map { ["settings not reloaded: \($0)"] } ?? []
         do {
             _ = try certificates?.reload()
         } catch {

@@ -259,7 +259,9 @@ package final class DaemonNode: Service {
     func waitUntilServing() async throws {
         let first = await raft.status()
         try await raft.wait(
-            for: RaftCondition("the machine to be restored") { $0.appliedIndex >= first.commitIndex || $0.halt != nil })
+            for: RaftCondition("the state machine to be restored") {
+                $0.appliedIndex >= first.commitIndex || $0.halt != nil
+            })
     }
 
     private func reportWhenServing() async {

@@ -8,15 +8,15 @@ struct DescriptorBudget: Hashable, Sendable {
     /// connections.
     private static let own = 192
 
-    /// The greatest number of open descriptors.
+    /// The maximum number of open descriptors.
     let limit: Int
-    /// The greatest number of incoming connections from peers.
+    /// The maximum number of incoming connections from peers.
     let peerSockets: Int
-    /// The greatest number of incoming connections from clients, including those that are being refused. Each gateway
+    /// The maximum number of incoming connections from clients, including those that are being refused. Each gateway
     /// may have as many.
     let clientSockets: Int
 
-    /// The greatest number of connected clients. The other client sockets are for operators and refused clients.
+    /// The maximum number of connected clients. The other client sockets are for operators and refused clients.
     var clients: Int { clientSockets - max(8, clientSockets / 16) }
 
     init(limit: Int, gateways: Int = 0) {

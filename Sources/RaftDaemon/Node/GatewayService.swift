@@ -19,7 +19,7 @@ struct GatewayService: Service {
             services: [.init(service: service, successTerminationBehavior: .ignore)],
             logger: Logger(label: name, factory: { _ in SwiftLogNoOpLogHandler() }))
         configuration.maximumGracefulShutdownDuration = .nanoseconds(Int64(node.configuration.clientsDrain))
-        var reason = "it ended by itself"
+        var reason = "it returned unexpectedly"
         do {
             try await ServiceGroup(configuration: configuration).run()
         } catch {

@@ -3,7 +3,7 @@ import NIOPosix
 import RaftTransportUnix
 import Synchronization
 
-/// The threads of a node, besides those of its storage and its machine.
+/// The threads of a node, besides those of its storage and its state machine.
 final class NodeThreads: Sendable {
     /// The event loop of the driver, the transport and the clients. They share it, so that a request does not change
     /// threads.

@@ -76,7 +76,7 @@ enum TraceSetup {
         }
     }
 
-    /// Returns the sink for `auto`: structured records if standard error goes to the journal, and text otherwise.
+    /// Returns the sink for `auto`: structured records if standard error goes to journald, and text otherwise.
     private static func automatic() -> String {
         JournaldSink.isAvailable && JournaldSink.standardErrorIsJournal ? "journald" : "stderr"
     }

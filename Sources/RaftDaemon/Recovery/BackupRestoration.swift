@@ -68,7 +68,7 @@ package enum BackupRestoration {
         guard !addresses.isEmpty else {
             throw DaemonError(
                 .usage,
-                "the configuration has no address at which other members reach this node: set transport.advertise, or "
+                "the settings have no address at which other members reach this node: set transport.advertise, or "
                     + "use --address")
         }
         let context = ModuleContext(configuration: configuration)
@@ -80,7 +80,7 @@ package enum BackupRestoration {
         defer { opened.close() }
         if let amnesia = opened.amnesia, !risks.contains(.amnesia) {
             throw StorageError(
-                .amnesiac, "\(amnesia.message); to give up that data, repeat this with --accept amnesia")
+                .amnesiac, "\(amnesia.message); to discard that data, repeat this with --accept amnesia")
         }
         let snapshot = try opened.restore(source.snapshot, from: source.body, into: machine, as: .random(addresses))
         let digits = String(source.snapshot.checksum, radix: 16)
@@ -108,7 +108,7 @@ private struct Source {
         guard header.machine.isEmpty || header.machine == configuration.machineModule else {
             throw DaemonError(
                 .failed,
-                "\(path) is a backup of machine \(header.machine), but machine.module is "
+                "\(path) is a backup of state machine \(header.machine), but machine.module is "
                     + configuration.machineModule)
         }
         snapshot = header.snapshot

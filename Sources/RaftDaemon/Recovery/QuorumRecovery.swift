@@ -9,7 +9,7 @@ package final class QuorumRecovery {
     /// A member of the old cluster that still exists.
     package struct Survivor: Hashable, Sendable {
         package var id: NodeID
-        /// Its data directory, for a comparison; nil if it is not available on this machine.
+        /// Its data directory, for a comparison; nil if it is not available on this host.
         package var directory: String?
 
         package init(id: NodeID, directory: String? = nil) {
@@ -48,7 +48,7 @@ package final class QuorumRecovery {
         }
         guard survivors.contains(where: { $0.id == configuration.id }) else {
             throw DaemonError(
-                .usage, "name every survivor with --survivor, also node \(configuration.id) of this configuration")
+                .usage, "name every survivor with --survivor, including this one, node \(configuration.id)")
         }
         if let address { try Self.check(address) }
         // This finds damage without changing anything.
@@ -104,7 +104,7 @@ package final class QuorumRecovery {
         if isWildcard {
             throw DaemonError(
                 .usage,
-                "\(address) means every address of a host, and no program can connect to it: use the host's own "
+                "\(address) is a wildcard address, and no program can connect to it: use the host's own "
                     + "address or name")
         }
     }
@@ -118,7 +118,7 @@ package final class QuorumRecovery {
         guard let cluster else {
             throw DaemonError(
                 .usage,
-                "nothing was changed: to give up cluster \(report.cluster), repeat this with --confirm "
+                "nothing was changed: to abandon cluster \(report.cluster), repeat this with --confirm "
                     + report.cluster)
         }
         guard cluster.lowercased() == report.cluster else {
@@ -157,7 +157,7 @@ package final class QuorumRecovery {
     ) throws -> RecoveryReport {
         guard let hard = opened.found.hardState, let cluster = hard.cluster, let logged = opened.configuration else {
             let reason =
-                opened.found.lostCommits.map { "\($0); the rest of the data names no cluster" }
+                opened.found.lostCommits.map { "\($0); the remaining data has no cluster identity" }
                 ?? "node \(configuration.id) never belonged to a cluster"
             throw DaemonError(
                 .failed,
@@ -216,7 +216,7 @@ package final class QuorumRecovery {
         guard let node = inspection.node else {
             throw DaemonError(
                 .usage,
-                "\(directory) does not say to which node it belongs, because its file OWNER is missing or damaged: "
+                "\(directory) has an unknown owner, because its file OWNER is missing or damaged: "
                     + "copy the whole data directory of node \(survivor.id), with this file")
         }
         guard node == survivor.id.rawValue else {

@@ -22,7 +22,7 @@ final class ServiceNotifier: Sendable {
         var last: UInt64 = 0
     }
 
-    /// The greatest number of waiting messages about states. A manager that does not read them has failed.
+    /// The maximum number of waiting messages about states. A manager that does not read them has failed.
     private static let most = 64
     /// The time between two attempts, in nanoseconds.
     private static let pause: UInt64 = 50_000_000

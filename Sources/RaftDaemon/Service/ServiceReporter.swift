@@ -157,7 +157,7 @@ final class ServiceReporter: Sendable {
             let parts = still.joined(separator: ", ")
             tracer.error(
                 .watchdogWithheld,
-                "the service manager gets no watchdog message, because there is no progress: \(parts)",
+                "the watchdog is not notified, because these parts make no progress: \(parts)",
                 fields: [.reason(parts)])
         }
         probe?.beat()

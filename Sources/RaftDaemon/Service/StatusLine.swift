@@ -9,7 +9,7 @@ enum StatusLine {
         switch metrics.role {
         case _ where metrics.membership.isEmpty: return "does not belong to a cluster yet"
         case .removed: text = "was removed from the cluster"
-        case .fenced: text = "has stopped itself: \(metrics.failure ?? "see the journal")"
+        case .fenced: text = "has stopped itself: \(metrics.failure ?? "see its log")"
         case .leader:
             let peers = metrics.peers.map { peer(of: metrics, $0) }
             text = (["leader in term \(metrics.term)"] + peers).joined(separator: "; ")
@@ -19,7 +19,7 @@ enum StatusLine {
             text = "\(metrics.role.rawValue) in term \(metrics.term); \(leader); " + behind(lag)
         }
         if metrics.isDiskFull { text += "; its disk is full" }
-        if let halt = metrics.halt { text += "; its machine has halted before entry \(halt.index)" }
+        if let halt = metrics.halt { text += "; its state machine has halted before entry \(halt.index)" }
         return text
     }
 

@@ -23,7 +23,7 @@ struct WatchdogRule: Sendable {
         var still: [String] = []
         if reading.driver == seen.driver { still.append("the driver") }
         if reading.storage == seen.storage { still.append("the storage thread") }
-        if reading.machine == seen.machine { still.append("the machine") }
+        if reading.machine == seen.machine { still.append("the state machine") }
         if still.isEmpty { self.seen = reading }
         return still
     }

@@ -1,5 +1,5 @@
 extension PackageTemplate {
-    /// Lines of text for the key-value machine.
+    /// Lines of text for the key-value state machine.
     var gateway: Parts {
         Parts(
             summary: "A gateway for clients that speak a protocol of their own",
@@ -15,7 +15,7 @@ extension PackageTemplate {
                 import RaftDaemon
                 import RaftKeyValue
 
-                /// Serves the key-value machine to programs of this machine that send lines of text: `SET KEY VALUE`
+                /// Serves the key-value state machine to programs on this host that send lines of text: `SET KEY VALUE`
                 /// and `GET KEY`.
                 public struct \(type)Gateway: Service {
                     private let machine: any Replicated<KeyValueMachine>
@@ -23,8 +23,8 @@ extension PackageTemplate {
                     private let maximumConnections: Int
 
                     /// - Parameters:
-                    ///   - machine: The replicated machine, as the daemon gives it to its gateways.
-                    ///   - maximumConnections: The greatest number of clients at a time.
+                    ///   - machine: The replicated state machine, as the daemon gives it to its gateways.
+                    ///   - maximumConnections: The maximum number of clients at a time.
                     public init(_ machine: any Replicated<KeyValueMachine>, port: Int, maximumConnections: Int) {
                         self.machine = machine
                         self.port = port
@@ -74,7 +74,7 @@ extension PackageTemplate {
                                     received.moveReaderIndex(forwardBy: 1)
                                     try await output.write(ByteBuffer(string: await answer(line) + "\\n"))
                                 }
-                                // No line is that long: the client speaks another protocol.
+                                // No valid line is that long: the client speaks another protocol.
                                 guard received.readableBytes < 1 << 20 else { return }
                             }
                         }
@@ -110,7 +110,7 @@ extension PackageTemplate {
                 import Testing
                 import \(type)Plugin
 
-                @Test("The gateway keeps the promises of a gateway")
+                @Test("The gateway passes the conformance suite")
                 func conformance() async throws {
                     let suite = GatewayConformance(
                         KeyValueMachine(),
@@ -157,7 +157,7 @@ extension PackageTemplate {
                 /// A node of a cluster that keeps keys and values, and serves them through a `\(type)Gateway`.
                 @main struct \(type)Daemon: Daemon {
                     static let port = ConfigurationKey(
-                        "port", .integer(in: 1...65535), default: 7300, summary: "The TCP port on this machine")
+                        "port", .integer(in: 1...65535), default: 7300, summary: "The TCP port on this host")
 
                     static let modules: [RaftModule] = [
                         .keyValue,

@@ -53,7 +53,7 @@ extension PackageTemplate {
                 import Testing
                 import \(type)Plugin
 
-                @Test("The machine keeps the promises of a state machine")
+                @Test("The state machine passes the conformance suite")
                 func conformance() async throws {
                     let suite = StateMachineConformance(
                         make: { \(type)Machine() },

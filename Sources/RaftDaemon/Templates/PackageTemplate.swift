@@ -46,7 +46,7 @@ package struct PackageTemplate: Sendable {
         guard isName, name.utf8.count <= 24, name.utf8.first.map({ $0 >= 97 }) == true else {
             throw DaemonError(
                 .usage,
-                "“\(name)” is not a name for a package: use up to 24 lower-case letters, digits and hyphens, as in "
+                "“\(name)” is not a valid package name: use up to 24 lower-case letters, digits and hyphens, as in "
                     + "word-counter")
         }
         dependency = try Dependency(package)

@@ -21,9 +21,9 @@ extension PackageTemplate {
                         try file.seekToEnd()
                     }
 
-                    /// Writes an event. In a daemon this may take its time: a queue stands before it.
+                    /// Writes an event. This may block: a daemon calls it from a queue of its own.
                     public func record(_ event: TraceEvent) {
-                        // A message may contain text of others, and stays on its line.
+                        // A message may contain untrusted text. Keep it on one line.
                         let message = event.message.split(whereSeparator: \\.isNewline).joined(separator: " ")
                         try? file.write(contentsOf: Data("\\(event.level) \\(event.kind.name) \\(message)\\n".utf8))
                     }

@@ -33,7 +33,7 @@ extension PackageTemplate {
                     public func recover(_ group: GroupID) throws -> RecoveredGroup { try log.recover(group) }
 
                     public func commit(_ batches: [StorageBatch]) throws {
-                        // Before anything is written: nothing may stay of a commit that does not fit.
+                        // Before anything is written: an invalid commit must leave no trace.
                         try log.check(batches)
                         // One record, so that a crash leaves all of the commit or nothing.
                         try file.append(batches.encoded())
@@ -66,7 +66,7 @@ extension PackageTemplate {
                 import Testing
                 import \(type)Plugin
 
-                @Test("The storage keeps the promises of a storage, also when it is killed or fails at any system call")
+                @Test("The storage passes the conformance suite, also when it is killed or fails at any system call")
                 func conformance() async throws {
                     var options = StorageConformanceOptions()
                     options.recorder = .systemCalls
@@ -94,7 +94,7 @@ extension PackageTemplate {
             commands: Self.keyValueCommands)
     }
 
-    /// For daemons with the key-value machine.
+    /// For daemons with the key-value state machine.
     static let keyValueCommands = """
         swift run raftctl put greeting hello
         swift run raftctl get greeting

@@ -8,7 +8,7 @@ package import RaftCore
 /// | `LOCK` | locked with `F_OFD_SETLK` by the process that uses the directory; holds its process id as text |
 /// | `OWNER` | the node and the cluster that own the directory, as text |
 /// | `snapshot-…` | bodies of snapshots, see `SnapshotFile` |
-/// | `CRASHES` | the entry that the machine applies, and how many processes have ended at it, see `CrashCounter` |
+/// | `CRASHES` | the entry that the state machine applies, and the number of crashes at it, see `CrashCounter` |
 /// | `raft.mark` | the node's mark, only in the volume of a container, see `FileMarkStore` |
 /// | `….new` | a file that is being written |
 ///
@@ -66,8 +66,8 @@ package struct DataDirectory: Sendable {
         throw StorageError(
             .io,
             """
-            the data directory \(path) was removed or replaced while this node used it: what it writes is lost when it \
-            stops; put the directory back if it still exists, and start the node again
+            the data directory \(path) was removed or replaced while this node used it: new writes will be lost when \
+            the node stops; put the directory back if it still exists, and start the node again
             """)
     }
 

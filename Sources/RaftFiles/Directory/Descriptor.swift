@@ -67,7 +67,7 @@ package struct Descriptor: ~Copyable {
         }
     }
 
-    /// Throws if `path` exists and is not a plain file.
+    /// Throws if `path` exists and is not a regular file.
     package static func checkPlain(_ path: String) throws(StorageError) {
         var status = stat()
         guard lstat(path, &status) != 0 || isPlain(status) else { throw notPlain(path) }
@@ -76,7 +76,7 @@ package struct Descriptor: ~Copyable {
     private static func isPlain(_ status: stat) -> Bool { status.st_mode & S_IFMT == S_IFREG }
 
     private static func notPlain(_ path: String) -> StorageError {
-        StorageError(.io, "\(path) is not a plain file: remove it")
+        StorageError(.io, "\(path) is not a regular file: remove it")
     }
 
     package func size() throws(StorageError) -> UInt64 {

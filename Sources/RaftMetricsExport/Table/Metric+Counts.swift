@@ -27,7 +27,7 @@ extension Metric {
     static let electionsWon = Metric(
         "raft_elections_won_total", .counter, in: "elections", meaning: "Elections that the node has won")
     static let leaderChanges = Metric(
-        "raft_leader_changes_total", .counter, in: "changes", meaning: "New leaders that the node has learned of")
+        "raft_leader_changes_total", .counter, in: "changes", meaning: "Leader changes that the node has seen")
     static let snapshotsTaken = Metric(
         "raft_snapshots_taken_total", .counter, in: "snapshots",
         meaning: "Snapshots that the node has taken of its state machine")
@@ -41,10 +41,11 @@ extension Metric {
         "raft_snapshots_delivered_total", .counter, in: "snapshots",
         meaning: "Snapshots that peers have installed from this leader")
     static let snapshotSent = Metric(
-        "raft_snapshot_sent_bytes_total", .counter, in: "bytes", meaning: "Snapshot bytes sent, including repetitions")
+        "raft_snapshot_sent_bytes_total", .counter, in: "bytes",
+        meaning: "Snapshot bytes sent, including retransmissions")
     static let snapshotReceived = Metric(
         "raft_snapshot_received_bytes_total", .counter, in: "bytes",
-        meaning: "Snapshot bytes received, including repetitions")
+        meaning: "Snapshot bytes received, including retransmissions")
     static let inboxDropped = Metric(
         "raft_inbox_dropped_messages_total", .counter, in: "messages",
         meaning: "Messages from peers that were dropped because the inbox was full")

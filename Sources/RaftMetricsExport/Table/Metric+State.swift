@@ -6,7 +6,7 @@ extension Metric {
     static let uptime = Metric(
         "raft_uptime_seconds", .gauge, in: "seconds", meaning: "Time since the start of the node, by its own clock")
     static let role = Metric(
-        "raft_role", .gauge, labels: ["role"], meaning: "1 for the present role of the node, 0 for all others")
+        "raft_role", .gauge, labels: ["role"], meaning: "1 for the current role of the node, 0 for all others")
     static let term = Metric("raft_term", .gauge, meaning: "The latest term that the node has seen")
     static let leader = Metric("raft_leader", .gauge, meaning: "The id of the leader, 0 if none is known")
     static let commitIndex = Metric("raft_commit_index", .gauge, meaning: "The highest log index known to be committed")
@@ -21,17 +21,17 @@ extension Metric {
         "raft_purged_index", .gauge, meaning: "The last log index that was removed from the log")
     static let members = Metric(
         "raft_members", .gauge, in: "members", labels: ["kind"],
-        meaning: "Members in the present configuration: voters, witnesses among the voters, and learners")
+        meaning: "Members in the current configuration: voters, witnesses among the voters, and learners")
     static let membershipCommitted = Metric(
-        "raft_membership_committed", .gauge, meaning: "1 if the present configuration is known to be committed")
+        "raft_membership_committed", .gauge, meaning: "1 if the current configuration is known to be committed")
     static let lease = Metric(
         "raft_lease_seconds", .gauge, in: "seconds",
         meaning: "Remaining time of the leader's lease; 0 without a lease, +Inf for a lease without end")
     static let diskFull = Metric("raft_disk_full", .gauge, meaning: "1 if the disk of the node is full")
     static let haltedBefore = Metric(
         "raft_halted_before_index", .gauge,
-        meaning: "The entry before which the state machine has halted, 0 while it works")
-    static let failed = Metric("raft_failed", .gauge, meaning: "1 if the node has stopped itself")
+        meaning: "The index of the entry that halted the state machine; 0 while it runs")
+    static let failed = Metric("raft_failed", .gauge, meaning: "1 if the node stopped after an error")
 
     // Queues
 
@@ -58,7 +58,7 @@ extension Metric {
         meaning: "Entries that were sent, but not yet acknowledged")
     static let peerState = Metric(
         "raft_peer_state", .gauge, labels: ["peer", "state"],
-        meaning: "1 for the present replication state of the peer, 0 for all others")
+        meaning: "1 for the current replication state of the peer, 0 for all others")
     static let peerLastContact = Metric(
         "raft_peer_last_contact_seconds", .gauge, in: "seconds", labels: ["peer"],
         meaning: "Time since the last message from the peer; missing if there was none")

@@ -24,7 +24,7 @@ extension Metric {
             let only =
                 switch metric.source {
                 case .raft: ""
-                case .transport: " (transports that count)"
+                case .transport: " (if the transport reports it)"
                 case .node: " (`RaftDaemon` only)"
                 }
             let cells = ["`\(metric.name)`", metric.kind.rawValue, metric.unit, labels, "\(metric.meaning)\(only)."]

@@ -104,7 +104,7 @@ struct DirectoryOpening {
     }
 
     private func copyAndInstall(salvaging: Bool) throws -> Int {
-        let flag = "a write to \(directory.path) failed before"
+        let flag = "an earlier write to \(directory.path) failed"
         try PageFile(opening: directory.environment).copy(to: directory.repair, progressed: progressed)
         let used = try inspect(directory.repair, settling: false)
         var isIntact = true

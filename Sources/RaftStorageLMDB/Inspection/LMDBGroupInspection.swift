@@ -40,7 +40,7 @@ package struct LMDBGroupInspection: Hashable, Sendable {
 
     private static let mostDamage = 1000
 
-    /// - Parameter uncopied: The commits in the journal that are not in the environment yet.
+    /// - Parameter uncopied: The commits in the write-ahead log that are not in the environment yet.
     init(_ group: GroupID, _ reader: GroupReader, in directory: DataDirectory, uncopied: [StorageBatch]) throws {
         self.group = group
         let record: GroupRecord
@@ -71,7 +71,7 @@ package struct LMDBGroupInspection: Hashable, Sendable {
                         ?? table.flatMap { try reader.transaction.position(of: index, in: $0) }
                 }
             } catch let error as StorageError {
-                note(nil, "a commit in the journal does not fit: \(error)")
+                note(nil, "a commit in the write-ahead log does not match the stored log: \(error)")
                 break
             }
             waiting.add(batch, of: 1, leadingTo: state)
@@ -125,7 +125,7 @@ package struct LMDBGroupInspection: Hashable, Sendable {
 
     private mutating func visit(_ bytes: UnsafeRawBufferPointer, at index: LogIndex) {
         if let hardState, hardState.provenThrough > .zero, index == hardState.provenThrough.next {
-            note(index, "it may have followed another entry, so it and the later ones do not count")
+            note(index, "it may belong to another history of the log, so it and all later entries are ignored")
         }
         let header: EntryHeader
         do {

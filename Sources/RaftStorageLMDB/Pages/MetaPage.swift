@@ -2,7 +2,7 @@ import RaftCore
 
 /// One of the two pages at the start of an LMDB file that locate all tables. Commits write them in turn.
 ///
-/// This is the format of liblmdb 0.9 (data version 1) on 64-bit little-endian machines. A page starts with 16 bytes:
+/// This is the format of liblmdb 0.9 (data version 1) on 64-bit little-endian hosts. A page starts with 16 bytes:
 /// page number (8), padding (2), flags (2), then either the two bounds of its free space (2, 2) or the length of a run
 /// of overflow pages (4). A meta page continues with magic (4), data version (4), address (8), map size (8), the roots
 /// of the table of free pages and of the main table (48 each), last page (8), transaction (8).

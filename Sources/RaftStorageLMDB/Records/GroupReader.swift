@@ -34,7 +34,7 @@ struct GroupReader {
         }
     }
 
-    /// Returns the note about the journal. An environment that never had a journal has none.
+    /// Returns the note about the write-ahead log. An environment that never had a write-ahead log has none.
     func writeAheadLogNote() throws -> WriteAheadLogNote? {
         try transaction.value(of: Schema.writeAheadLogNote, in: main).map {
             try WriteAheadLogNote(decoding: $0, path: path)

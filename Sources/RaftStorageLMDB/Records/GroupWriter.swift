@@ -52,7 +52,7 @@ struct GroupWriter {
         groups[group] = state
     }
 
-    /// Notes which records of the journal are in the environment.
+    /// Notes which records of the write-ahead log are in the environment.
     func write(_ note: WriteAheadLogNote) throws {
         try transaction.put(note.encoded(), as: Schema.writeAheadLogNote, in: main)
     }

@@ -4,7 +4,7 @@ import RaftMembership
 import RaftPlatform
 import RaftTracing
 
-/// Copies commits from the journal to LMDB, many in one transaction (rule D9).
+/// Copies commits from the write-ahead log to LMDB, many in one transaction (rule D9).
 ///
 /// A thread of its own copies when enough has gathered, and after a second without commits (rule D11). A commit that
 /// needs room waits for that, or copies itself.
@@ -12,7 +12,7 @@ final class LogCopier: Sendable {
     private struct Waiting: Sendable {
         /// The groups, each with its changes that are not in LMDB yet.
         var groups: [GroupID: WaitingGroup]
-        /// Commits that are in the journal and not in LMDB yet, oldest first.
+        /// Commits that are in the write-ahead log and not in LMDB yet, oldest first.
         var batches: [StorageBatch] = []
         /// The commits before them, which are being copied, or for which LMDB had no room.
         var copying: [StorageBatch] = []
@@ -25,7 +25,7 @@ final class LogCopier: Sendable {
         var roomCopying = 0
         /// Each is called when the commit with that number is in LMDB. Ascending.
         var actions: [(record: UInt64, run: @Sendable () -> Void)] = []
-        /// The number of journal blocks that `batches` fill.
+        /// The number of write-ahead log blocks that `batches` fill.
         var blocks = 0
         /// Whether a thread is copying.
         var isCopying = false
@@ -53,8 +53,8 @@ final class LogCopier: Sendable {
     private let waiting: Monitor<Waiting>
 
     /// - Parameters:
-    ///   - note: The note about the journal that is in LMDB.
-    ///   - step: The number of journal blocks that are enough for a transaction.
+    ///   - note: The note about the write-ahead log that is in LMDB.
+    ///   - step: The number of write-ahead log blocks that are enough for a transaction.
     init(to lmdb: LMDBStorage, _ note: WriteAheadLogNote, step: Int) throws(StorageError) {
         self.lmdb = lmdb
         self.note = note
@@ -78,11 +78,11 @@ final class LogCopier: Sendable {
         waiting.withLock { body($0.groups[group]) }
     }
 
-    /// Adds a commit that is durable in the journal.
+    /// Adds a commit that is durable in the write-ahead log.
     /// - Parameters:
     ///   - states: The state of the batch's group after each batch.
     ///   - room: The room in LMDB that the commit needs.
-    ///   - blocks: The number of journal blocks that it fills.
+    ///   - blocks: The number of write-ahead log blocks that it fills.
     func add(_ batches: [StorageBatch], leadingTo states: [GroupState], room: Int, blocks: Int) {
         let mustWake = waiting.withLock { waiting in
             waiting.last += 1
@@ -136,7 +136,8 @@ final class LogCopier: Sendable {
             do {
                 try copy(compacting: isQuiet)
             } catch let error as StorageError where error.code == .full {
-                // Tries again a second after the last commit. Until then, commits go on while the journal has room.
+                // Tries again a second after the last commit. Until then, commits go on while the write-ahead log has
+                // room.
                 seen = nil
             } catch {
                 return waiting.withLock { $0.failure = error }
@@ -167,7 +168,7 @@ final class LogCopier: Sendable {
         }
     }
 
-    /// Copies everything that waits, and then writes `batches` to LMDB, without the journal.
+    /// Copies everything that waits, and then writes `batches` to LMDB, without the write-ahead log.
     func commitDirectly(_ batches: [StorageBatch]) throws {
         try copyAll()
         let next = last + 1
@@ -181,7 +182,7 @@ final class LogCopier: Sendable {
         }
     }
 
-    /// Notes in LMDB that the journal is not in use any more. Everything must have been copied.
+    /// Notes in LMDB that the write-ahead log is not in use any more. Everything must have been copied.
     func finish() throws {
         var note = note(through: last)
         note.isInUse = false
@@ -195,7 +196,8 @@ final class LogCopier: Sendable {
     }
 
     /// Copies what has gathered. The caller has set `isCopying`.
-    /// - Parameter compacting: Whether to give space back, too. Under load, the journal could fill up meanwhile.
+    /// - Parameter compacting: Whether to give space back, too. Under load, the write-ahead log could fill up
+    ///   meanwhile.
     private func copy(compacting: Bool = false) throws {
         let (batches, last) = waiting.withLock { waiting in
             if waiting.copying.isEmpty {
@@ -225,7 +227,7 @@ final class LogCopier: Sendable {
                     fields: [.reason("\(error)")])
             }
             guard let error = error as? StorageError, !isFull, lmdb.isUsable else { throw error }
-            // The commits were checked before they went to the journal, so this cannot be mended here.
+            // The commits were checked before they went to the write-ahead log, so this cannot be mended here.
             throw lmdb.fail(with: error)
         }
         let actions = waiting.withLock { waiting in

@@ -1,15 +1,15 @@
 import RaftCore
 import RaftMembership
 
-/// An environment whose journal is missing or damaged, opened to begin a new cluster (rules D11, Q1).
+/// An environment whose write-ahead log is missing or damaged, opened to begin a new cluster (rules D11, Q1).
 ///
-/// The first commit gives up the journal, in the same transaction. Until then no node starts on this data, because it
-/// may lack acknowledged writes.
+/// The first commit gives up the write-ahead log, in the same transaction. Until then no node starts on this data,
+/// because it may lack acknowledged writes.
 final class SalvagedStorage: CompleteStorage {
     private let lmdb: LMDBStorage
     private let damage: String
 
-    /// - Parameter damage: The damage of the journal, in one line.
+    /// - Parameter damage: The damage of the write-ahead log, in one line.
     init(_ lmdb: LMDBStorage, damage: String) {
         self.lmdb = lmdb
         self.damage = damage

@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// The changes of a group that are in the journal and not yet in LMDB (rule D13).
+/// The changes of a group that are in the write-ahead log and not yet in LMDB (rule D13).
 ///
 /// Entries below the lowest index that waits are read from LMDB, and all others from here.
 struct WaitingGroup: Sendable {

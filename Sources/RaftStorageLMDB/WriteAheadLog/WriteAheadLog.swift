@@ -24,7 +24,7 @@ final class WriteAheadLog: @unchecked Sendable {
     private static let version: UInt32 = 1
     static let frameSize = 24
 
-    /// The number of the environment that the journal belongs to.
+    /// The number of the environment that the write-ahead log belongs to.
     let environment: UInt64
     /// The number of blocks.
     let blocks: Int
@@ -62,7 +62,7 @@ final class WriteAheadLog: @unchecked Sendable {
         return WriteAheadLog(file, environment: environment, blocks: blocks, broken: broken)
     }
 
-    /// Opens the journal of an environment. Returns nil if it is missing, was cut, or belongs to another one.
+    /// Opens the write-ahead log of an environment. Returns nil if it is missing, was cut, or belongs to another one.
     static func open(at path: String, environment: UInt64, broken: MutationSwitch) throws -> WriteAheadLog? {
         // Not from `access`, which would follow a link.
         try Descriptor.checkPlain(path)
@@ -148,7 +148,8 @@ final class WriteAheadLog: @unchecked Sendable {
         records.removeFirst(records.firstIndex { $0.number > number } ?? records.count)
     }
 
-    /// Returns whether the journal is meant for a commit of this size. Larger ones would push out everything else.
+    /// Returns whether the write-ahead log is meant for a commit of this size. Larger ones would push out everything
+    /// else.
     func suits(_ batches: [StorageBatch]) -> Bool { batches.encodedSize <= blocks / 4 * Self.blockSize }
 
     /// Returns the first of `count` consecutive blocks that are free.

@@ -2,10 +2,11 @@ import Glibc
 import RaftCore
 import RaftFiles
 
-/// The commits that only the journal has, as far as they can be read (rule D11). `WriteAheadLog` describes the file.
+/// The commits that only the write-ahead log has, as far as they can be read (rule D11). `WriteAheadLog` describes the
+/// file.
 ///
-/// The journal ends before the first record that is not whole: the process or the host stopped while it was written. If
-/// a later record is whole, an acknowledged one is lost.
+/// The write-ahead log ends before the first record that is not whole: the process or the host stopped while it was
+/// written. If a later record is whole, an acknowledged one is lost.
 struct WriteAheadLogContent {
     /// The commits up to the first missing record, oldest first.
     private(set) var batches: [StorageBatch] = []
@@ -48,7 +49,7 @@ struct WriteAheadLogContent {
         if !isOwn {
             // Each record names its environment and has a checksum, so those that are left can still be used.
             damage =
-                "\(path) is damaged: it was cut, or its header is not that of this node's write-ahead log, so "
+                "\(path) is damaged: it is truncated, or its header does not belong to this node's write-ahead log, so "
                 + "acknowledged writes may be lost"
         }
         if let failure { damage = "\(failure), so acknowledged writes may be lost" }
@@ -83,7 +84,7 @@ struct WriteAheadLogContent {
         if broken.breaks(.ignoreLostRecord) { return }
         guard found.isEmpty else {
             damage =
-                "\(path) is damaged: record \(last + 1) is missing and \(found.count) later ones are there, so "
+                "\(path) is damaged: record \(last + 1) is missing and \(found.count) later records exist, so "
                 + "acknowledged writes are lost"
             return
         }
@@ -91,8 +92,8 @@ struct WriteAheadLogContent {
         let isFollowed = lastInFile == last && bytes.dropFirst(end).prefix(WriteAheadLog.blockSize).contains { $0 != 0 }
         guard damage == nil, isFollowed || others.contains(where: resemblesNextRecord) else { return }
         discarded =
-            "\(path): record \(last + 1) is not whole and is discarded; that is normal after a crash during a write, "
-            + "and otherwise the disk has damaged an acknowledged write"
+            "\(path): record \(last + 1) is incomplete and is discarded; this is normal after a crash during a write; "
+            + "without a crash, the disk has damaged an acknowledged write"
     }
 
     /// Returns whether `bytes` begin like the record after the last one, apart from one wrong byte. This tells it from

@@ -1,15 +1,16 @@
 import RaftCore
 
-/// The environment's record about the journal in front of it (rule D9).
+/// The environment's record about the write-ahead log in front of it (rule D9).
 ///
-/// Encoded in 24 bytes: the number of the environment (8), the number of the last journal record that the environment
-/// contains (8), flags (4: bit 0 if the journal is in use), CRC-32C (4).
+/// Encoded in 24 bytes: the number of the environment (8), the number of the last write-ahead log record that the
+/// environment contains (8), flags (4: bit 0 if the write-ahead log is in use), CRC-32C (4).
 struct WriteAheadLogNote: Hashable, Sendable {
-    /// A random number that the journal also has, so that no environment takes the journal of another one.
+    /// A random number that the write-ahead log also has, so that no environment takes the write-ahead log of another
+    /// one.
     var environment: UInt64
-    /// The number of the last journal record that the environment contains.
+    /// The number of the last write-ahead log record that the environment contains.
     var record: UInt64 = 0
-    /// Whether the journal may have later records. False after a shutdown, which copies everything.
+    /// Whether the write-ahead log may have later records. False after a shutdown, which copies everything.
     var isInUse = false
 
     init(environment: UInt64) { self.environment = environment }
@@ -35,7 +36,7 @@ struct WriteAheadLogNote: Hashable, Sendable {
             isInUse = flags == 1
             try reader.finish()
         } catch {
-            throw StorageError(.damaged, "\(path): the record about the journal does not match its checksum")
+            throw StorageError(.damaged, "\(path): the record about the write-ahead log has a wrong checksum")
         }
     }
 }

@@ -6,24 +6,26 @@ import RaftPlatform
 import RaftTracing
 import Synchronization
 
-/// Acknowledges a commit after one write and one sync of a journal, and copies it to LMDB later (rules D7 to D13).
+/// Acknowledges a commit after one write and one sync of a write-ahead log, and copies it to LMDB later (rules D7 to
+/// D13).
 ///
 /// LMDB alone needs two syncs for a commit, one after the other. This storage does for a commit: `check`,
 /// `WriteAheadLog.append`, `LogCopier.add`.
 ///
-/// Entries go into the journal only if LMDB is certain to have room for them; otherwise LMDB itself decides. If a copy
-/// still finds no room, the commits stay in the journal, also over a restart, and further entries are refused.
+/// Entries go into the write-ahead log only if LMDB is certain to have room for them; otherwise LMDB itself decides. If
+/// a copy still finds no room, the commits stay in the write-ahead log, also over a restart, and further entries are
+/// refused.
 final class WriteAheadLogStorage: CompleteStorage {
     private let lmdb: LMDBStorage
-    /// The journal, or nil once closed.
+    /// The write-ahead log, or nil once closed.
     private let wal: Mutex<WriteAheadLog?>
     private let copier: LogCopier
     private let options: LMDBOptions
     /// The thread that copies; nil if commits copy, in tests.
     private let thread: WorkerThread?
 
-    /// Puts a journal in front of `lmdb`, after it has copied what the last process left in one (rule D10).
-    /// - Returns: `lmdb` itself if `options` want no journal, or if the disk has no room for one.
+    /// Puts a write-ahead log in front of `lmdb`, after it has copied what the last process left in one (rule D10).
+    /// - Returns: `lmdb` itself if `options` want no write-ahead log, or if the disk has no room for one.
     static func open(_ lmdb: LMDBStorage, options: LMDBOptions) throws -> any LogStorage {
         let path = lmdb.directory.writeAheadLog
         try lmdb.directory.remove(path + ".new")
@@ -89,7 +91,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         return storage
     }
 
-    /// Returns whether the journal at `path` is intact, and has no record that the environment lacks.
+    /// Returns whether the write-ahead log at `path` is intact, and has no record that the environment lacks.
     private static func isEmpty(_ path: String, after note: WriteAheadLogNote, _ options: LMDBOptions) -> Bool {
         guard let content = try? WriteAheadLogContent(of: path, after: note, broken: options.broken) else {
             return false
@@ -101,7 +103,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         self.lmdb = lmdb
         self.wal = Mutex(wal)
         self.options = options
-        // The journal's syncs wait behind a copy on the same disk, so one copy is small: 512 KiB by default.
+        // The write-ahead log's syncs wait behind a copy on the same disk, so one copy is small: 512 KiB by default.
         let copier = try LogCopier(to: lmdb, note, step: max(2, wal.blocks / 32))
         self.copier = copier
         thread = options.copyStep == nil ? WorkerThread(name: "raft-copy") : nil
@@ -118,7 +120,7 @@ final class WriteAheadLogStorage: CompleteStorage {
 
     func close() {
         stopThread()
-        // If this fails, the next start copies from the journal.
+        // If this fails, the next start copies from the write-ahead log.
         do {
             try copier.copyAll()
             try copier.finish()
@@ -210,7 +212,7 @@ final class WriteAheadLogStorage: CompleteStorage {
             // What waits may need less, and a purge among it gives room.
             try copier.copyAll()
         } catch let error as StorageError where error.code == .full && lmdb.isUsable {
-            // A leader answers no reads before its no-op is stored. The journal keeps it with the others.
+            // A leader answers no reads before its no-op is stored. The write-ahead log keeps it with the others.
             guard batches.allSatisfy({ !$0.mayBeRefused || $0.entries.mayUseReserve }) else { throw error }
             return LMDBStorage.Room()
         }

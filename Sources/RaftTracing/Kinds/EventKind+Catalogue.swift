@@ -1,4 +1,4 @@
-// The kinds of events are in the files next to this one. Journal catalogues, alert rules and scripts refer to their
+// The kinds of events are in the files next to this one. Catalogues of journald, alert rules and scripts refer to their
 // ids, so that an id must never get another meaning. A kind is a computed property, so that it costs nothing in a call
 // that is skipped.
 extension EventKind {

@@ -9,7 +9,7 @@ extension EventKind {
     @inlinable public static var listenerRemoved: EventKind {
         EventKind(
             "raft.listener.removed", id: "52cede13487348a99ce86909bb669b0b", level: .warning, fields: "address",
-            "Another program removed a socket file of the node. The node makes it again.")
+            "Another program removed a socket file of the node. The node creates it again.")
     }
 
     @inlinable public static var clientConnected: EventKind {

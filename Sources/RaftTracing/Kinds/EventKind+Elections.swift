@@ -63,7 +63,7 @@ extension EventKind {
     @inlinable public static var leaseEnded: EventKind {
         EventKind(
             "raft.lease.ended", id: "1e89ec78a67b442aaab0ecbd13e5952b", level: .debug, fields: "term",
-            "This leader transfers leadership. For the rest of its term, lease reads ask a quorum.")
+            "This leader has started a handover. For the rest of its term, lease reads ask a quorum.")
     }
 
     @inlinable public static var readsUnanswered: EventKind {
@@ -81,13 +81,13 @@ extension EventKind {
     @inlinable public static var linkSlow: EventKind {
         EventKind(
             "raft.link.slow", id: "07c55cb28e824f80997983c8ce45f68d", level: .warning, fields: "peer",
-            "Answers of a voter take too long for the election timeout. Check the network, or raise raft.election.")
+            "A voter's replies take too long for the election timeout. Check the network, or raise raft.election.")
     }
 
     @inlinable public static var diskSlow: EventKind {
         EventKind(
             "raft.disk.slow", id: "a0482842d639480cad7f3e04efaf843c", level: .warning,
-            "Writes to the disk of this node are slow. A leader hands over if the other disks are much faster.")
+            "Writes to the disk of this node are slow. A leader starts a handover if the other disks are much faster.")
     }
 
     @inlinable public static var nodeSlow: EventKind {

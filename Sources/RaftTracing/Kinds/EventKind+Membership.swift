@@ -64,19 +64,19 @@ extension EventKind {
     @inlinable public static var transferStarted: EventKind {
         EventKind(
             "raft.transfer.started", id: "78e46b4cad7142c08ca68ac746d21d64", level: .notice, fields: "peer",
-            "The leader transfers leadership to another node. Proposals wait until the transfer has ended.")
+            "The leader hands leadership over to another node. Proposals wait until the handover has ended.")
     }
 
     @inlinable public static var transferEnded: EventKind {
         EventKind(
             "raft.transfer.ended", id: "4b2b9127e9f747a68b12afb544d72c8b", level: .notice, fields: "peer",
-            "Leadership was transferred. The new leader leads a later term.")
+            "The handover succeeded. The new leader has a later term.")
     }
 
     @inlinable public static var transferFailed: EventKind {
         EventKind(
             "raft.transfer.failed", id: "5d9948a45b284c298353e5c92b295dff", level: .warning, fields: "reason",
-            "Leadership was not transferred. The reason says why. The leader continues if it can.")
+            "The handover failed. The reason says why. The leader continues if it can.")
     }
 
     @inlinable public static var nodeRemoved: EventKind {

@@ -34,7 +34,7 @@ extension EventKind {
     @inlinable public static var peerFull: EventKind {
         EventKind(
             "raft.peer.full", id: "33d235a9aead83ba20aa79ad300e5ca3", level: .warning, fields: "peer",
-            "The disk of a peer is full. The peer receives no entries, and leadership is not transferred to it.")
+            "The disk of a peer is full. The peer receives no entries, and leadership is not handed over to it.")
     }
 
     @inlinable public static var peerRoom: EventKind {

@@ -21,7 +21,7 @@ extension EventKind {
     @inlinable public static var nodeFenced: EventKind {
         EventKind(
             "raft.node.fenced", id: "65973a8c84df47d193a17deea0bc9082", level: .critical, fields: "reason",
-            "This node stopped taking part to protect the cluster's data. The reason says what to do.")
+            "This node stopped after an error, to protect the cluster's data. The reason says what to do.")
     }
 
     @inlinable public static var nodeAmnesiac: EventKind {
@@ -45,12 +45,14 @@ extension EventKind {
     @inlinable public static var machineResumed: EventKind {
         EventKind(
             "raft.machine.resumed", id: "db6b8b437b1e43c2822f233a46059cef", level: .notice, fields: "index",
-            "The state machine was restored from a snapshot behind the entry that it could not apply. It works again.")
+            "The state machine was restored from a snapshot that covers the entry that it could not apply. It runs "
+                + "again."
+        )
     }
 
     @inlinable public static var machineCrashed: EventKind {
         EventKind(
             "raft.machine.crashed", id: "c2b1459160a64771826de51a2e2bd1c8", level: .warning, fields: "index count",
-            "The last process ended while the state machine applied this entry. After 3 times the machine halts.")
+            "The process crashed while it applied this entry. After 3 such crashes, the state machine halts.")
     }
 }

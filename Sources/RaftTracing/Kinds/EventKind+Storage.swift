@@ -46,7 +46,7 @@ extension EventKind {
     @inlinable public static var storageDiscarded: EventKind {
         EventKind(
             "raft.storage.discarded", id: "124a982fd33a4df78aa0386a1ce0b0dc", level: .notice, fields: "path",
-            "The last record of the write-ahead log was not whole. If the host has not crashed, check the disk.")
+            "The last record of the write-ahead log was incomplete. If the host has not crashed, check the disk.")
     }
 
     @inlinable public static var mapGrown: EventKind {
@@ -58,7 +58,7 @@ extension EventKind {
     @inlinable public static var storageCompacted: EventKind {
         EventKind(
             "raft.storage.compacted", id: "27f431be49d6402386f2ef3d7e437546", level: .info, fields: "path bytes reason",
-            "The storage's file was written anew without its free space. If a reason is given, this was not possible.")
+            "The database file was compacted. If a reason is given, the compaction failed.")
     }
 
     @inlinable public static var markMissing: EventKind {

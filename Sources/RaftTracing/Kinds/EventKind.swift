@@ -4,7 +4,7 @@
 public struct EventKind: Hashable, Sendable {
     /// The name, such as `raft.role.changed`.
     public let name: String
-    /// The value of `MESSAGE_ID` in the journal: 32 lower-case hexadecimal digits that never change.
+    /// The value of `MESSAGE_ID` in journald: 32 lower-case hexadecimal digits that never change.
     public let messageID: String
     /// The level of all events of this kind.
     public let level: TraceLevel
@@ -17,7 +17,7 @@ public struct EventKind: Hashable, Sendable {
     ///
     /// - Parameters:
     ///   - name: A unique name that starts with the name of the module or product, such as `shop.cache.cleared`.
-    ///   - messageID: 32 random hexadecimal digits. The journal gets no `MESSAGE_ID` if the text has another form.
+    ///   - messageID: 32 random hexadecimal digits. journald gets no `MESSAGE_ID` if the text has another form.
     ///   - level: The level of all events of this kind. Each call must use the function of this level.
     ///   - fields: The keys of the fields, separated by spaces. Debug builds check them.
     ///   - meaning: The meaning for an operator, in one line.

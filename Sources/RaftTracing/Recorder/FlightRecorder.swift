@@ -143,7 +143,7 @@ public final class FlightRecorder: Sendable {
             defer { close(existing) }
             // On a file system without locks, other processes are not noticed.
             guard flock(existing, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
-                throw FlightRecorderError("record to \(path), because another process does", errno)
+                throw FlightRecorderError("record to \(path), because another process uses it", errno)
             }
         }
         if rename(path, path + ".previous") != 0, errno != ENOENT {

@@ -1,7 +1,7 @@
 /// The events of several recordings, sorted by time.
 ///
 /// The recordings can be of several nodes or of several processes of a node. An event that is in more than one
-/// recording occurs only once. Events of different machines can be in the wrong order if their clocks differ.
+/// recording occurs only once. Events of different hosts can be in the wrong order if their clocks differ.
 package struct MergedRecording: Sendable {
     /// An event and the process that recorded it.
     package struct Entry: Sendable {

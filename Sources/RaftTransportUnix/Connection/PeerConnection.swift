@@ -242,15 +242,16 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         } catch let refusal as Refusal {
             return refuse(refusal)
         } catch {
-            return refuse(Refusal(.format, "its greeting \(error)"))
+            return refuse(Refusal(.format, "its handshake \(error)"))
         }
         let id = remote.identity.member.id
         if let certifiedID, certifiedID != id {
             return refuse(
                 Refusal(
                     .certificate,
-                    "it says that it is node \(id), and has the certificate of node \(certifiedID): use the one of "
-                        + "node \(id) there"))
+                    "it says that it is node \(id), and has the certificate of node \(certifiedID): use the "
+                        + "certificate of node \(id) there"
+                ))
         }
         if let refusal = peers.objection(to: remote, from: self) {
             // A greeting that expects node 0 asks who is here. The refusal is the answer, and not worth a report.
@@ -272,7 +273,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     /// Answers the greeting, and leaves the channel to the node's server for clients.
     private func serveRelay(of remote: Hello) throws {
         guard peers.sharesCluster(with: remote), let server = peers.relayServer else {
-            return refuse(Refusal(.noRelay, "its requests are not served here"), isReported: false)
+            return refuse(Refusal(.noRelay, "this node does not accept relayed requests"), isReported: false)
         }
         greet(remote.identity.member.id)
         guard !isDeaf, let context else { return }
@@ -384,7 +385,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     private func greetingIsLate() {
         guard phase == .greeting else { return }
-        refuse(Refusal(.late, "its greeting did not arrive in time"))
+        refuse(Refusal(.late, "its handshake timed out"))
     }
 
     /// Tells the other end why it is refused, and closes.

@@ -322,7 +322,7 @@ final class PeerConnections {
         guard let other, case .outgoing(_, let address) = other.origin else { return nil }
         connectors[id]?.checkWhoAnswers()
         return Refusal(
-            .otherRun, "node \(id) answers at \(address) in another run: is another node started as node \(id)?",
+            .otherRun, "node \(id) answers at \(address) from a different process: do two nodes have the id \(id)?",
             node: node)
     }
 
@@ -419,8 +419,8 @@ final class PeerConnections {
 
     func closedWithoutGreeting(_ connection: PeerConnection) {
         guard case .outgoing(let id, let address) = connection.origin else { return }
-        trace.unreachable(id, at: address, reason: "it closed the connection without a greeting")
-        unreachable(id, "\(address) closes connections without a greeting: no member listens there")
+        trace.unreachable(id, at: address, reason: "it closed the connection without a handshake")
+        unreachable(id, "\(address) closes connections without a handshake: no member listens there")
     }
 
     func refused(_ connection: PeerConnection, _ refusal: Refusal) {

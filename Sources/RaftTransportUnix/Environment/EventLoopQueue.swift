@@ -103,7 +103,7 @@ private final class Timers {
 
     private func arm(_ timer: Timer, _ key: ObjectIdentifier) {
         timer.wakesAt = timer.instant
-        // The event loop's clock stops while the machine sleeps, and ours does not. So the event loop gets the time
+        // The event loop's clock stops while the host sleeps, and ours does not. So the event loop gets the time
         // that is left. After a sleep, a timer may be late by the time that was left when the sleep began. At most a
         // year, so that no sum overflows: the timer is looked at again then.
         let left = min(timer.instant - Instant(nanoseconds: MonotonicClock.nanoseconds()), 31_536_000_000_000_000)

@@ -8,7 +8,7 @@ enum InternetAddress {
     /// Returns why this address may not be used, or nil.
     static func objection(to address: RaftAddress, isTCPAllowed: Bool) -> TransportError? {
         guard case .tcp = address.kind, !isTCPAllowed else { return nil }
-        let others = address.isLoopback ? "any user of this machine" : "anybody on the network"
+        let others = address.isLoopback ? "any user of this host" : "anybody on the network"
         return TransportError(
             "address \(address) is TCP in clear text, and \(others) could be at the other end: use a Unix socket or "
                 + "TLS, or allow insecure TCP explicitly")

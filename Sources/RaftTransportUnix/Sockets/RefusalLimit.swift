@@ -1,6 +1,6 @@
 import RaftPlatform
 
-/// Limits the number of refused connections that are traced, so that other processes cannot fill the journal.
+/// Limits the number of refused connections that are traced, so that other processes cannot flood the log.
 package struct RefusalLimit {
     private static let perSecond = 10
 

@@ -136,7 +136,7 @@ package enum SocketListener {
                     replacement.value?.close(promise: nil)
                     replacement.value = fresh
                     if !channel.isActive { fresh.close(promise: nil) }
-                    warn("it was made again: keep cleaners of old files out of this directory")
+                    warn("it was created again: exclude this directory from cleanup jobs such as systemd-tmpfiles")
                 }
             } catch {
                 if lastProblem.value != "\(error)" { warn("no process can connect to it: \(error)") }

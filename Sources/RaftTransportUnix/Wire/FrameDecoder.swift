@@ -85,7 +85,7 @@ struct FrameError: Error, Hashable, CustomStringConvertible {
     static let damaged = FrameError(description: "the checksum of a frame does not match its bytes")
     /// The answer of a listener for clients. Both protocols have the same frames, and its last one has the kind of an
     /// envelope.
-    static let clientAddress = FrameError(description: "it is an address for clients: use the one for members")
+    static let clientAddress = FrameError(description: "it is an address for clients: use the address for members")
     static func unexpected(_ kind: FrameKind) -> FrameError {
         FrameError(description: "unexpected frame of kind \(kind.rawValue)")
     }

@@ -40,7 +40,7 @@ struct Hello: Hashable, Sendable {
     static func decode(_ bytes: UnsafeRawBufferPointer) throws -> Hello {
         var reader = ByteReader(bytes)
         guard try reader.readRaw(magic.count).elementsEqual(magic) else {
-            throw Refusal(.format, "its greeting does not begin with SRFT: it is not a member of a Raft cluster")
+            throw Refusal(.format, "its handshake does not begin with SRFT: it is not a member of a Raft cluster")
         }
         let version: UInt16 = try reader.read()
         guard version == Self.version else {

@@ -43,8 +43,8 @@ struct Refusal: Error, Hashable, Sendable, CustomStringConvertible {
     func obstacle(at address: String) -> String {
         switch code {
         case .sameNode, .wrongNode: "\(address) is the address of node \(node)"
-        case .clusterName, .clusterID: "at \(address) is a node of another cluster"
-        default: "the node at \(address) refuses to talk to this one: “\(reason)”"
+        case .clusterName, .clusterID: "the node at \(address) belongs to another cluster"
+        default: "the node at \(address) refuses this node: “\(reason)”"
         }
     }
 

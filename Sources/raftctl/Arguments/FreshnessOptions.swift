@@ -10,7 +10,7 @@ struct FreshnessOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "With stale: the greatest age of the data, such as 500ms or 2s. (default: any age)",
+            "With stale: the maximum age of the data, such as 500ms or 2s. (default: any age)",
             valueName: "duration"))
     var atMost: TimeArgument?
 

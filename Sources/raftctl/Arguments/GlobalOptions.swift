@@ -33,7 +33,7 @@ struct GlobalOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The file with the certificates of the authorities that sign those of nodes. (default: "
+            "The file with the certificate authorities that issue the nodes' certificates. (default: "
                 + "RAFTCTL_AUTHORITIES)",
             valueName: "file"))
     var authorities: String?
@@ -41,14 +41,14 @@ struct GlobalOptions: ParsableArguments {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The fingerprints of stolen keys of nodes, separated by commas. (default: RAFTCTL_REVOKED_KEYS)",
+            "The fingerprints of revoked keys of nodes, separated by commas. (default: RAFTCTL_REVOKED_KEYS)",
             valueName: "list"))
     var revokedKeys: String?
 
     @Option(
         name: .customLong("timeout"),
         help: ArgumentHelp(
-            "How long to try, such as 500ms, 5s or 1m. (default: 5s; 60s for snapshots, backups and membership "
+            "The timeout, such as 500ms, 5s or 1m. (default: 5s; 60s for snapshots, backups and membership "
                 + "changes)",
             valueName: "time"))
     var givenTimeout: TimeArgument?
@@ -121,7 +121,7 @@ struct GlobalOptions: ParsableArguments {
     /// - Parameters:
     ///   - isOperator: Whether the client may use a connection reserved for operators. False for commands that programs
     ///     use too, such as reading a key.
-    ///   - machine: The name of the machine that the cluster must run; nil for any.
+    ///   - machine: The name of the state machine that the cluster must run; nil for any.
     func client(
         for addresses: [RaftAddress]? = nil, standardTimeout: Duration = .seconds(5), followsLeader: Bool = true,
         isOperator: Bool = true, machine: String? = nil

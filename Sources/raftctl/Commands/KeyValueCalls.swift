@@ -3,9 +3,9 @@ import RaftCore
 import RaftKeyValue
 import RaftMembership
 
-/// Sends commands and queries to the key-value machine.
+/// Sends commands and queries to the key-value state machine.
 struct KeyValueCalls {
-    /// The name of the machine in the settings of a node.
+    /// The name of the state machine in the settings of a node.
     static let machine = "keyvalue"
 
     private let client: RaftClient
@@ -70,7 +70,7 @@ struct KeyValueCalls {
         do {
             return try bytes.withUnsafeBytes { try body($0) }
         } catch {
-            throw Failure(.failed, "the answer does not come from a key-value machine: \(error)")
+            throw Failure(.failed, "the answer does not come from a key-value state machine: \(error)")
         }
     }
 

@@ -8,7 +8,7 @@ struct ProposeCommand: AsyncParsableCommand {
         commandName: "propose", abstract: "Applies a command to the state machine, and prints its output.",
         discussion: """
             Works with any state machine. The command and the output are JSON, such as 5 or {"add":{"amount":5}}. If \
-            the command is wrong, the error shows what the machine expects.
+            the command is wrong, the error shows what the state machine expects.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

@@ -169,7 +169,7 @@ struct MemberChangeCommand: AsyncParsableCommand {
 struct MemberAddressCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "address", abstract: "Changes the address of a member. It keeps its role.",
-        discussion: "The leader tries the new address first. So start the member there before.")
+        discussion: "Start the member at the new address first, because the leader checks it.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var expectation: ExpectationOptions
@@ -186,10 +186,10 @@ struct MemberAddressCommand: AsyncParsableCommand {
 /// The command `raftctl transfer-leader`.
 struct TransferLeaderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "transfer-leader", abstract: "Transfers leadership to a voter; prints the new leader.",
+        commandName: "transfer-leader", abstract: "Hands leadership over to a voter; prints the new leader.",
         discussion: """
             Without an id, the voter with the highest priority among those that are up to date is chosen. The new \
-            leader stays even if another voter has a higher priority. If the transfer fails, the leader stays.
+            leader stays even if another voter has a higher priority. If the handover fails, the leader stays.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -214,8 +214,8 @@ struct RaiseVersionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "raise-version", abstract: "Ends an upgrade; prints the version of the state machine in use.",
         discussion: """
-            With raft.holdVersion, a cluster keeps its version until this command. Afterwards new commands are taken, \
-            and no node can go back to the former release.
+            With raft.holdVersion, a cluster keeps its version until this command. Afterwards new commands are \
+            accepted, and no node can go back to the former release.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

@@ -61,6 +61,7 @@ struct MemberListCommand: AsyncParsableCommand {
         guard !status.membership.isEmpty else { return table.text }
         return table.text
             + "membership \(status.membershipID)\(status.isMembershipCommitted ? "" : ", not committed yet")\n"
-            + (StatusReport.outdatedMembers(status) ?? "machine version \(status.membership.machineVersion)") + "\n"
+            + (StatusReport.outdatedMembers(status) ?? "state machine version \(status.membership.machineVersion)")
+            + "\n"
     }
 }

@@ -11,13 +11,13 @@ struct RestoreCommand: AsyncParsableCommand {
         abstract:
             "Replaces the state of a running cluster with a backup; prints its size, position and checksum.",
         discussion: """
-            All present keys are lost, and also all writes during the restore. So make a backup first. The nodes first \
+            All current keys are lost, and also all writes during the restore. So make a backup first. The nodes first \
             collect the whole backup, and then replace the state in one step. If the command fails before, nothing is \
             changed. Clients stay connected.
 
             A backup of another cluster is refused if there are keys, unless you use --accept foreign. This command \
-            works only with the key-value machine. For other machines, or if there is no running cluster, use raftd \
-            restore.
+            works only with the key-value state machine. For other state machines, or if there is no running cluster, \
+            use raftd restore.
 
             Exit codes: 0 done; 1 the file is damaged; 4 refused; 5 the outcome is unknown.
             """)
@@ -98,8 +98,8 @@ struct RestoreCommand: AsyncParsableCommand {
             guard header.machine.isEmpty || header.machine == KeyValueCalls.machine else {
                 throw Failure(
                     .refused,
-                    "\(file) is a backup of machine \(header.machine), but this command supports only keyvalue: use "
-                        + "raftd restore")
+                    "\(file) is a backup of state machine \(header.machine), but this command supports only keyvalue: "
+                        + "use raftd restore")
             }
             var machine = KeyValueMachine()
             try SnapshotBody.read(header.snapshot, from: reader, isCancelled: { false }) {
@@ -112,14 +112,14 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 }
 
-/// A running restore through the log. If the outcome of a command is unknown, it is sent again, and the machine
+/// A running restore through the log. If the outcome of a command is unknown, it is sent again, and the state machine
 /// recognises it by its number. So a change of leader only delays the restore.
 private struct RunningRestore {
     /// Uses one session for all commands. A session for each would displace those of other clients.
     private let machine: KeyValueCalls
     private let id = UInt64.random(in: 1...UInt64.max)
     private var chunkBytes: Int
-    /// The number of chunks that the machine has received.
+    /// The number of chunks that the state machine has received.
     private var chunks: UInt32 = 0
     /// The maximum number of times that a command with an unknown outcome is sent.
     private static let attempts = 10
@@ -197,7 +197,7 @@ private struct RunningRestore {
 
     private static func why(_ output: KeyValueOutput) -> String {
         output == .noRestoration
-            ? "another restore replaced this one" : "unexpected answer from the machine"
+            ? "another restore replaced this one" : "unexpected answer from the state machine"
     }
 
     private func apply(_ command: KeyValueCommand) async throws(Failure) -> (KeyValueOutput, LogIndex?) {
@@ -215,6 +215,6 @@ private struct RunningRestore {
         }
     }
 
-    /// Tells the machine to discard the chunks. If that fails, the next restore discards them.
+    /// Tells the state machine to discard the chunks. If that fails, the next restore discards them.
     private func abandon() async { _ = try? await machine.apply(.abandonRestore(id), isRepeated: true) }
 }

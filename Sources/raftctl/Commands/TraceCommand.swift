@@ -11,7 +11,7 @@ struct TraceCommand: AsyncParsableCommand {
         abstract: "Shows or changes trace levels, and reads flight recorders.",
         discussion: """
             The command asks every endpoint. Without options, it shows the trace levels of each module. --level \
-            changes them. A lower level returns to the former one after ten minutes. --dump prints the last events \
+            changes them. A more verbose level is reset after ten minutes. --dump prints the last events \
             from the flight recorders, and --save writes them to files. --merge reads such files, also those of nodes \
             that have stopped.
             """)

@@ -27,8 +27,8 @@ struct StatusReport {
             "no node answered within \(timeout): \(reasons.joined(separator: "; ")): check the endpoints and the nodes")
     }
 
-    /// A table with node, role, term, leader, commit, applied, last, snapshot, the version of the machine in use, and
-    /// the lag of each peer.
+    /// A table with node, role, term, leader, commit, applied, last, snapshot, the version of the state machine in use,
+    /// and the lag of each peer.
     var table: String {
         var table = TextTable(
             "NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "LAST", "SNAPSHOT", "VERSION", "LAG", "ENDPOINT")
@@ -49,7 +49,9 @@ struct StatusReport {
                 }
                 if let halt = status.halt {
                     failures.append(
-                        "the machine of node \(status.member.id) has halted before entry \(halt.index): \(halt.reason)")
+                        "the state machine of node \(status.member.id) has halted before entry \(halt.index): "
+                            + halt.reason
+                    )
                 }
                 failures += status.unreachableMembers.map { Self.warning(ofUnreachable: $0, status) }
                 if status.role == .leader, let obstacle = Self.outdatedMembers(status) { failures.append(obstacle) }
@@ -74,12 +76,12 @@ struct StatusReport {
     static func outdatedMembers(_ status: RaftStatus) -> String? {
         if let version = status.availableVersion {
             return "the cluster holds version \(status.membership.machineVersion) of the state machine, and all "
-                + "members know version \(version): raftctl raise-version puts it in use"
+                + "members know version \(version): run raftctl raise-version to use it"
         }
         guard !status.outdatedMembers.isEmpty else { return nil }
         let nodes = status.outdatedMembers.map { "\($0)" }.joined(separator: ", ")
         return
-            "the cluster uses version \(status.membership.machineVersion) of the machine until these nodes are "
+            "the cluster uses version \(status.membership.machineVersion) of the state machine until these nodes are "
             + "upgraded and connected: \(nodes)"
     }
 
@@ -126,7 +128,7 @@ extension JSON {
         ])
     }
 
-    /// Returns the entry before which the machine has halted, or null if it works.
+    /// Returns the entry before which the state machine has halted, or null if it works.
     private static func halt(_ halt: RaftStatus.Halt?) -> JSON {
         guard let halt else { return nil }
         return .object([("index", .number(halt.index.rawValue)), ("reason", .string(halt.reason))])

@@ -38,7 +38,7 @@ enum RecordingFile {
         var status = stat()
         if lstat(path, &status) == 0 {
             guard status.st_mode & S_IFMT == S_IFREG else {
-                throw Failure(.failed, "\(path) is not a plain file and was not changed: remove it")
+                throw Failure(.failed, "\(path) is not a regular file and was not changed: remove it")
             }
             unlink(path)
         }

@@ -39,7 +39,7 @@ final class FakeNode: Sendable {
 
     /// Starts a node.
     /// - Parameters:
-    ///   - machine: The name of its machine.
+    ///   - machine: The name of its state machine.
     ///   - relayed: The answer on connections that allow the node to relay; nil for that of `behaviour`.
     ///   - behaviour: Gets each request and the number of earlier ones.
     static func start(

@@ -90,7 +90,7 @@ final class FakeService: ClientService {
         _ bytes: [UInt8], _ translation: ClientRequest.Translation,
         completion: @escaping @Sendable (Result<[UInt8], CommandRefused>) -> Void
     ) {
-        completion(.failure(CommandRefused("nothing here has a machine")))
+        completion(.failure(CommandRefused("nothing here has a state machine")))
     }
 
     /// Delays status and metrics until `answerReports` is called.

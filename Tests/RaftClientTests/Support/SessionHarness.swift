@@ -30,7 +30,7 @@ final class SessionHarness {
     /// Returns a new connection.
     /// - Parameters:
     ///   - staysOpen: Whether the client continues to read, and does not close its end.
-    ///   - host: The host of the client; nil for this machine.
+    ///   - host: The host of the client; nil for this host.
     func accept(staysOpen: Bool = false, from host: String? = nil) throws -> EmbeddedChannel {
         let channel = EmbeddedChannel(loop: loop)
         if staysOpen { try channel.pipeline.syncOperations.addHandler(OpenSocket()) }

@@ -37,7 +37,7 @@ struct AdvertisedAddressTests {
         #expect(configuration.hints.isEmpty, "\(configuration.hints)")
     }
 
-    @Test("Between machines TCP addresses come before Unix sockets, and each is listed once")
+    @Test("Between hosts TCP addresses come before Unix sockets, and each is listed once")
     func order() throws {
         let clients = ["unix:/c.sock", "tcp:0.0.0.0:7200", "tcp:[::]:7200"]
         let remote = try configuration(own: "tcp:10.0.0.1:7101", clients: clients)
@@ -58,7 +58,7 @@ struct AdvertisedAddressTests {
     }
 
     @Test(
-        "A node warns if it knows no address that other machines can use as clients",
+        "A node warns if it knows no address that other hosts can use as clients",
         arguments: [nil, "unix:/1", "tcp:127.0.0.1:7101"])
     func unknown(own: String?) throws {
         let configuration = try configuration(own: own, clients: ["tcp:0.0.0.0:7200"])
@@ -81,7 +81,7 @@ struct AdvertisedAddressTests {
             transport: { listen: ['tcp:0.0.0.0:7101'], unix: { allowInsecureTCP: true } }
             """, settings: [setting])
         #expect(line.hasPrefix("--set \(setting): \(key): tcp:"), "\(line)")
-        #expect(line.contains("every address of a host"), "\(line)")
+        #expect(line.contains("is a wildcard address"), "\(line)")
     }
 
     @Test("A leader names itself by its advertised address", .timeLimit(.minutes(1)))

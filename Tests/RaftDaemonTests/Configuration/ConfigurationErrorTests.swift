@@ -37,7 +37,7 @@ struct ConfigurationErrorTests {
             Mistake("raft: { windowEntries: 1e3 }", at: "3:24", "is not a whole number"),
             Mistake("raft: { windowEntries: 99999999999999999999 }", at: "3:24", "is not a whole number"),
             Mistake("raft: { windowEntries: [1] }", at: "3:24", "is a list, but must be one value"),
-            Mistake("raft: { windowEntries: { a: 1 } }", at: "3:24", "has keys, but must be one value"),
+            Mistake("raft: { windowEntries: { a: 1 } }", at: "3:24", "is a mapping, but must be one value"),
             Mistake("raft: { heartbeat: 50 }", at: "3:20", "raft.heartbeat", "“50” is not a duration", "such as 50ms"),
             Mistake("raft: { heartbeat: 50 ms }", at: "3:20", "“50 ms” is not a duration"),
             Mistake("raft: { heartbeat: 99999999999999999999h }", at: "3:20", "is not a duration"),
@@ -53,10 +53,10 @@ struct ConfigurationErrorTests {
                 "clients.allowInsecureTCP"),
             Mistake(
                 "clients: { listen: ['tcp:127.0.0.1:1'] }", at: "3:21",
-                "any user of this machine could read and change everything", "set clients.allowInsecureTCP to true"),
+                "any user of this host could read and change everything", "set clients.allowInsecureTCP to true"),
             Mistake(
                 "transport: { listen: ['tcp:127.0.0.1:1'] }", at: "3:23",
-                "any user of this machine could take part in the cluster", "set transport.unix.allowInsecureTCP to true"
+                "any user of this host could take part in the cluster", "set transport.unix.allowInsecureTCP to true"
             ),
             Mistake("clients: { listen: ['unix:/a'] }", at: "3:21", "is the address for members"),
             Mistake(
@@ -123,7 +123,7 @@ struct ConfigurationErrorTests {
             Mistake("node: { id: 0, data: /d }", at: "1:13", "node.id", "out of range"),
             Mistake(
                 "node: { id: 1, data: /d }\nmembers: ['1=unix:/a', '2=tcp:[::1]:7101']", at: "2:24", "members",
-                "any user of this machine could take part in the cluster"),
+                "any user of this host could take part in the cluster"),
         ])
     func together(_ mistake: Mistake) throws {
         try expect(mistake, mistake.yaml + "\n")

@@ -88,7 +88,7 @@ struct MetricTableTests {
     }
 }
 
-/// A machine that stores the last command.
+/// A state machine that stores the last command.
 struct Register: StateMachine, Codable {
     private(set) var value = 0
     var isInline: Bool { true }

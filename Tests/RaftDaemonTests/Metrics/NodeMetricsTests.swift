@@ -86,7 +86,7 @@ struct NodeMetricsTests {
         #expect(
             try load(yaml, settings: ["metrics.listen=tcp:10.0.0.1:9000", "metrics.allowInsecureTCP=true"])
                 .metricsListen.count == 1)
-        // Metrics contain no stored data, so a collector on the same machine needs no permission.
+        // Metrics contain no stored data, so a collector on the same host needs no permission.
         #expect(try load(yaml, settings: ["metrics.listen=tcp:127.0.0.1:9000"]).metricsListen.count == 1)
     }
 }

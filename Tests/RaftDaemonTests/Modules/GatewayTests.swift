@@ -96,7 +96,7 @@ struct GatewayTests {
         }
     }
 
-    @Test("A gateway can use the machine from its start until its end")
+    @Test("A gateway can use the state machine from its start until its end")
     func lifecycle() async throws {
         #expect(try await run(.serves, stopAfter: 1) == nil)
         #expect(outputs.all == [5, 6])
@@ -104,7 +104,7 @@ struct GatewayTests {
 
     @Test("If a gateway fails or ends, the daemon stops, and one line says why", arguments: [Behavior.fails, .ends])
     func failure(_ behavior: Behavior) async throws {
-        let reason = behavior == .fails ? "the socket is gone" : "it ended by itself"
+        let reason = behavior == .fails ? "the socket is gone" : "it returned unexpectedly"
         let error = try await run(behavior, stopAfter: nil)
         #expect(error.map { "\($0)" } == "gateway numbers failed, and the daemon stops: \(reason)")
     }
@@ -129,7 +129,7 @@ struct GatewayTests {
         }
     }
 
-    @Test("A gateway is refused if it serves another type of machine")
+    @Test("A gateway is refused if it serves another type of state machine")
     func otherMachine() throws {
         let settings = ["gateways.numbers.first=1", "machine.module=keyvalue"]
         let error = #expect(throws: ConfigurationError.self) { try configuration(registry(), settings: settings) }

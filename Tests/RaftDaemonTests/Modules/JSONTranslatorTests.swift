@@ -6,7 +6,7 @@ import Testing
 
 @testable import RaftDaemon
 
-/// A machine with types for all checks of JSON text.
+/// A state machine with types for all checks of JSON text.
 struct Shelf: StateMachine, Codable {
     enum Command: Codable, Sendable {
         case add(book: String, copies: Int)
@@ -31,7 +31,7 @@ struct Shelf: StateMachine, Codable {
     func answer(_ query: Query) -> Int? { books[query.book] }
 }
 
-@Suite("Translation between JSON and a machine's types", .timeLimit(.minutes(1)))
+@Suite("Translation between JSON and a state machine's types", .timeLimit(.minutes(1)))
 struct JSONTranslatorTests {
     private let shelf = JSONTranslator(Shelf.self, named: "shelf")
 
@@ -52,7 +52,7 @@ struct JSONTranslatorTests {
     }
 
     @Test(
-        "An error is one line with the machine, the type and the mistake",
+        "An error is one line with the state machine, the type and the mistake",
         arguments: [
             (#"{"add":{"book":"Emma"}}"#, "at add: “copies” is missing"),
             (#"{"add":{"book":"Emma","copies":"two"}}"#, "at add.copies: Expected to decode Int"),
@@ -64,20 +64,20 @@ struct JSONTranslatorTests {
         let error = #expect(throws: CommandRefused.self) { try shelf.translate(Array(json.utf8), .command) }
         let message = error?.description ?? "accepted"
         #expect(message.contains(reason) && !message.contains("\n"), "\(message)")
-        #expect(message.hasPrefix("machine shelf expects a command of type Command"))
+        #expect(message.hasPrefix("state machine shelf expects a command of type Command"))
     }
 
-    @Test("A machine without queries, or with types that are not Codable, is refused with that reason")
+    @Test("A state machine without queries, or with types that are not Codable, is refused with that reason")
     func withoutTypes() throws {
         let counter = JSONTranslator(Register.self, named: "register")
         let query = #expect(throws: CommandRefused.self) { try counter.translate(Array("1".utf8), .query) }
-        #expect(query?.description == "machine register answers no queries")
+        #expect(query?.description == "state machine register answers no queries")
         let keyValue = JSONTranslator(Uncodable.self, named: "plain")
         let command = #expect(throws: CommandRefused.self) { try keyValue.translate(Array("1".utf8), .command) }
         #expect(command?.description.contains("not Codable") == true)
     }
 
-    @Test("Clients without the machine's types can propose and query in JSON")
+    @Test("Clients without the state machine's types can propose and query in JSON")
     func client() async throws {
         try await withTemporaryDirectory { directory in
             let registry = try ModuleRegistry(modules: [.machine("shelf") { _ in Shelf() }])
@@ -104,7 +104,7 @@ struct JSONTranslatorTests {
     }
 }
 
-/// A machine with its own codecs.
+/// A state machine with its own codecs.
 private struct Uncodable: StateMachine {
     struct Command {}
     mutating func apply(_ command: Command) {}

@@ -9,7 +9,7 @@ import Testing
 struct RaftModuleTests {
     private static let base = "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']\n"
 
-    /// A machine that requires an even number of shards.
+    /// A state machine that requires an even number of shards.
     private static let sharded = RaftModule.machine(
         "sharded", settings: [ConfigurationKey("shards", .integer(in: 1...64), default: 4, summary: "Number of shards")]
     ) { _ in KeyValueMachine() }
@@ -105,14 +105,14 @@ struct RaftModuleTests {
         #expect(throws: DaemonError.self) { try builtins(.storage("file", settings: settings) { _ in .memory }) }
     }
 
-    @Test("The first machine is the default, and a daemon without a machine is refused")
+    @Test("The first state machine is the default, and a daemon without a state machine is refused")
     func defaultMachine() throws {
         let registry = try ModuleRegistry(daemon: "shards", modules: [Self.sharded, .keyValue])
         #expect(try load(Self.base, registry: registry).machineModule == "sharded")
         #expect(
             try load(Self.base, settings: ["machine.module=keyvalue"], registry: registry).machineModule == "keyvalue")
         let error = #expect(throws: DaemonError.self) { try ModuleRegistry(daemon: "empty", modules: []) }
-        #expect(error?.description.contains("daemon empty has no machine") == true)
+        #expect(error?.description.contains("daemon empty has no state machine") == true)
     }
 
     @Test("The error for an unknown module lists the known ones")

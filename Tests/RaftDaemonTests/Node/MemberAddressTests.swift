@@ -13,7 +13,7 @@ struct MemberAddressTests {
         let list = members.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: ",")
         let settings = [
             "node.id=\(id)", "node.data=\(directory)/\(id)", "transport.listen=\(address)", "members=\(list)",
-            // The timeout is so long that a busy machine causes few elections.
+            // The timeout is so long that a busy host causes few elections.
             "raft.election=500ms..1s",
         ]
         return try await DaemonNode.start(

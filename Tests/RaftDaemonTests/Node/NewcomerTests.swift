@@ -30,7 +30,7 @@ struct NewcomerTests {
             try await leader.raft.change([.add(2, addresses: ["unix:\(directory)/2.sock"], as: .learner)])
             for (socket, cause) in [
                 ("1.client.sock", "it is an address for clients"), ("1.sock", "is the address of node 1"),
-                ("2.sock", "is the address of node 2"), ("9.sock", "a node of another cluster"),
+                ("2.sock", "is the address of node 2"), ("9.sock", "belongs to another cluster"),
                 ("none.sock", "no node answers at unix:\(directory)/none.sock"),
             ] {
                 let error = await #expect(throws: RaftError.self) {

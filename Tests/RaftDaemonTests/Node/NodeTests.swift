@@ -81,7 +81,7 @@ struct NodeTests {
         }
     }
 
-    @Test("It ends with the error of a machine that cannot write its state (C5)")
+    @Test("It ends with the error of a state machine that cannot write its state (C5)")
     func failure() async throws {
         try await withTemporaryDirectory { directory in
             let registry = try builtins(.machine("broken") { _ in BrokenMachine() })
@@ -107,7 +107,7 @@ struct NodeTests {
         }
     }
 
-    @Test("It goes on when its machine halts, and says before which entry (C11)")
+    @Test("It goes on when its state machine halts, and says before which entry (C11)")
     func halt() async throws {
         try await withTemporaryDirectory { directory in
             let registry = try builtins(.machine("failing") { _ in FailingMachine() })
@@ -223,7 +223,7 @@ struct NodeTests {
     }
 }
 
-/// A machine that cannot make the effect of a command durable.
+/// A state machine that cannot make the effect of a command durable.
 private struct BrokenMachine: DurableStateMachine {
     struct OutOfOrder: Error, CustomStringConvertible {
         var description: String { "out of order" }

@@ -10,7 +10,7 @@ struct SizeLimitTests {
     private func start(_ id: Int, in directory: String, _ settings: [String] = []) async throws -> DaemonNode {
         let own = [
             "node.id=\(id)", "transport.listen=unix:\(directory)/\(id).sock", "storage.module=memory",
-            // The timeout is so long that a busy machine does not cause an election.
+            // The timeout is so long that a busy host does not cause an election.
             "raft.election=1s..2s",
         ]
         return try await DaemonNode.start(

@@ -75,7 +75,7 @@ final class Gate: Sendable {
     }
 }
 
-/// A machine that waits at its gate for each command, and returns the command.
+/// A state machine that waits at its gate for each command, and returns the command.
 struct GatedMachine: StateMachine {
     let gate: Gate
 

@@ -18,7 +18,7 @@ struct HandoverTests {
             for id in 1...3 {
                 let own = [
                     "node.id=\(id)", "members=\(members)", "storage.module=memory", "bootstrap=true",
-                    // The timeout is so long that a busy machine does not cause an election.
+                    // The timeout is so long that a busy host does not cause an election.
                     "raft.election=1s..2s",
                 ]
                 sinks.append(MemorySink())
@@ -38,7 +38,7 @@ struct HandoverTests {
         }
     }
 
-    @Test("It transfers leadership first, so that another node leads without an election timeout (T1)")
+    @Test("It hands over first, so that another node leads without an election timeout (T1)")
     func handover() async throws {
         try await withCluster { nodes, sinks, leader in
             let term = await nodes[leader].raft.status().term
@@ -49,7 +49,7 @@ struct HandoverTests {
             #expect(successor.id != nodes[leader].configuration.id)
             let metrics = await nodes[Int(successor.id.rawValue) - 1].raft.status()
             #expect(metrics.role == .leader && metrics.term == term.next)
-            // A node that is not the leader has no leadership to transfer.
+            // A node that is not the leader has no leadership to hand over.
             await nodes[leader].handOver()
             #expect(sinks[leader].events(of: .transferStarted).count == 1)
         }
@@ -67,7 +67,7 @@ struct HandoverTests {
         }
     }
 
-    @Test("It transfers nothing if the configured time is zero")
+    @Test("It does not hand over if the configured time is zero")
     func none() async throws {
         try await withCluster(settings: ["node.handover=0s"]) { nodes, sinks, leader in
             await nodes[leader].handOver()

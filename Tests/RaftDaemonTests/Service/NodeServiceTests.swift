@@ -60,7 +60,7 @@ struct NodeServiceTests {
         }
     }
 
-    @Test("It is ready once its machine is restored, and gets more time as long as it makes progress")
+    @Test("It is ready once its state machine is restored, and gets more time as long as it makes progress")
     func recovery() async throws {
         try await withTemporaryDirectory { directory in
             let first = try FakeServiceManager(in: directory)
@@ -104,7 +104,7 @@ struct NodeServiceTests {
         }
     }
 
-    @Test("If its machine hangs, it stops the watchdog messages and reports what hangs, until that continues")
+    @Test("If its state machine hangs, it stops the watchdog messages and reports what hangs, until that continues")
     func hanging() async throws {
         try await withTemporaryDirectory { directory in
             let manager = try FakeServiceManager(in: directory)
@@ -125,7 +125,7 @@ struct NodeServiceTests {
                 try await until { pulse.driver > before.driver && pulse.storage > before.storage }
                 for _ in 1...3 { reporter.lookAtPulse() }
                 let withheld = sink.events(of: .watchdogWithheld)
-                #expect(withheld.count == 1 && withheld.first?.fields.contains(.reason("the machine")) == true)
+                #expect(withheld.count == 1 && withheld.first?.fields.contains(.reason("the state machine")) == true)
                 #expect(manager.messages.filter { $0 == "WATCHDOG=1" }.count == 2)
 
                 gate.isOpen = true
@@ -195,7 +195,7 @@ struct NodeServiceTests {
                 #expect(sink.events(of: .configurationRefused).count == 1)
                 try await until {
                     node.reporter.lookAtStatus()
-                    return manager.messages.contains { $0.contains("configuration not reloaded: ") }
+                    return manager.messages.contains { $0.contains("settings not reloaded: ") }
                 }
                 #expect(manager.messages.contains("READY=1"))
                 _ = try await node.raft.propose([1])

@@ -47,7 +47,7 @@ struct StatusLineTests {
         metrics.isDiskFull = false
         metrics.role = .follower
         metrics.halt = RaftStatus.Halt(index: 3334, reason: "x")
-        #expect(StatusLine.of(metrics).hasSuffix("1600 entries behind; its machine has halted before entry 3334"))
+        #expect(StatusLine.of(metrics).hasSuffix("1600 entries behind; its state machine has halted before entry 3334"))
         metrics.membership = Membership()
         #expect(StatusLine.of(metrics) == "does not belong to a cluster yet")
     }

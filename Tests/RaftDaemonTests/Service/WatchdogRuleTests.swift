@@ -8,8 +8,8 @@ struct WatchdogRuleTests {
     func rule() {
         var rule = WatchdogRule()
         #expect(rule.look(at: .init()) == [], "a node that has just started counts as alive")
-        #expect(rule.look(at: .init(driver: 1)) == ["the storage thread", "the machine"])
-        #expect(rule.look(at: .init(driver: 1, storage: 1)) == ["the machine"])
+        #expect(rule.look(at: .init(driver: 1)) == ["the storage thread", "the state machine"])
+        #expect(rule.look(at: .init(driver: 1, storage: 1)) == ["the state machine"])
         #expect(rule.look(at: .init(driver: 1, storage: 1, machine: 9)) == [])
         #expect(rule.look(at: .init(driver: 1, storage: 2, machine: 10)) == ["the driver"])
     }

@@ -16,8 +16,8 @@ extension TemporaryDirectory {
 
     static let context = StorageContext(node: 1, clusterName: "test")
 
-    /// Returns options with small limits, so that tests are fast and reach them. Without a journal, so that each commit
-    /// is in `raft.mdb`.
+    /// Returns options with small limits, so that tests are fast and reach them. Without a write-ahead log, so that
+    /// each commit is in `raft.mdb`.
     static func options(_ change: (inout LMDBOptions) -> Void = { _ in }) -> LMDBOptions {
         var options = LMDBOptions()
         options.initialMapSize = 1 << 20
