@@ -90,7 +90,7 @@ fuzz: raft-check
 	@$(SWIFT) build $(PROVE) --product raftd
 	@$(CHECK) fuzz --seconds $(SECONDS)
 
-# Writes everything that is made from code: tables in the guides, the journal's catalogue, golden values.
+# Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
 generate: deps
 	@$(SWIFT) build --build-tests $(TEST)
 	@GENERATE=1 scripts/run-tests.sh .build-test/debug \

@@ -11,13 +11,13 @@ if ! command -v apt-get >/dev/null; then
 fi
 as_root=()
 if [ "$(id -u)" != 0 ]; then as_root=(sudo); fi
-# Wait for another apt-get, which often runs on a machine that has just started.
+# Wait for another apt-get, which often runs on a host that has just started.
 apt() { "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 "$@" 2>&1; }
 install() { output=$(apt install --yes --no-install-recommends "$@"); }
 
 echo "installing $names (only needed once)"
 if install "$@"; then exit 0; fi
-# The package lists can be empty on a new machine, or refer to files that no longer exist.
+# The package lists can be empty on a new host, or refer to files that no longer exist.
 apt update >/dev/null || true
 if install "$@"; then exit 0; fi
 echo "cannot install $names: $(grep -m 1 '^E: ' <<<"$output" || tail -n 1 <<<"$output")" >&2

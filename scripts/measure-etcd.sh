@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures a cluster of three etcd processes on this machine, with its default settings. Prints a line of JSON for each
+# Measures a cluster of three etcd processes on this host, with its default settings. Prints a line of JSON for each
 # run, for `raft-bench --plot FILE --beside LINES`.
 #
 # usage: scripts/measure-etcd.sh writes|reads CLIENTS...    such as: scripts/measure-etcd.sh writes 1 64 1024 >etcd.json

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures what the page Performance shows, beside etcd, on this machine. Builds first, and then takes about 13 minutes, in
+# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about 13 minutes, in
 # which nothing else should run.
 #
 # usage: scripts/measure-performance.sh DIRECTORY    on the disk to measure
@@ -79,7 +79,7 @@ say "recoveries"
 processor=$(awk -F ': ' '/^model name/ { print $2; exit }' /proc/cpuinfo)
 memory=$(awk '/^MemTotal/ { printf "%.0f", $2 / 1048576 }' /proc/meminfo)
 cat >"$results/system.txt" <<END
-Measured on $(date +%F): ${version/raftd/swift-raft}, commit $(git rev-parse --short HEAD || echo unknown). The machine has
+Measured on $(date +%F): ${version/raftd/swift-raft}, commit $(git rev-parse --short HEAD || echo unknown). The host has
 $(nproc) cores (${processor:-$(uname -m)}), $memory GiB of memory, $file_system on its disk, and Linux $(uname -r | cut -d . -f 1,2).
 END
 scripts/show-performance.py "$results"

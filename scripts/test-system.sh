@@ -1,11 +1,11 @@
 #!/bin/bash
 # Runs the tests that need root and real system services: systemd, journald, power failures, full disks, network
-# partitions and a cluster across machines.
+# partitions and a cluster across hosts.
 #
 # usage: scripts/test-system.sh --prepare
 #        scripts/test-system.sh DIRECTORY-OF-PROGRAMS DEBIAN-PACKAGE
 #
-# --prepare installs missing packages, and prints which tests will be skipped because this machine cannot run them.
+# --prepare installs missing packages, and prints which tests will be skipped because this host cannot run them.
 # CUTS=50 sets the number of power failures. KEEP_FAILED=1 keeps the files of failed tests.
 set -euo pipefail
 usage="usage: $0 --prepare | DIRECTORY-OF-PROGRAMS DEBIAN-PACKAGE"
@@ -20,7 +20,7 @@ if [ "${1:?$usage}" = --prepare ]; then
     . Tests/System/common.bash
     mapfile -t packages < <(missing_packages)
     [ ${#packages[@]} = 0 ] || scripts/install-packages.sh "${packages[@]}"
-    for test in journald power-cut full-disk network systemd across-machines; do
+    for test in journald power-cut full-disk network systemd across-hosts; do
         status=0
         reason=$("Tests/System/$test.sh" --probe 2>&1) || status=$?
         [ $status != 77 ] || echo "$test will be skipped: $(tail -n 1 <<<"$reason" | sed 's/^skipped: //')"
@@ -64,7 +64,7 @@ run power-cut Tests/System/power-cut.sh "$binaries"
 run full-disk Tests/System/full-disk.sh "$binaries"
 run network Tests/System/network.sh "$binaries"
 run systemd Tests/System/systemd.sh "$package"
-run across-machines Tests/System/across-machines.sh "$package"
+run across-hosts Tests/System/across-hosts.sh "$package"
 
 echo "$passed passed, $failed failed$([ $skipped = 0 ] || echo ", $skipped skipped")"
 [ $failed = 0 ]

@@ -1,7 +1,7 @@
 # Functions for the system tests: they start nodes, call raftctl, write keys under load, and check the results.
 #
 # A test first calls `needs COMMAND...` and `prepare`, then `use_programs` when it knows that it can run on this
-# machine, and `conclude` at the end. Its files are in "$work". A function `undo` can clean up other things.
+# host, and `conclude` at the end. Its files are in "$work". A function `undo` can clean up other things.
 
 failures=0
 work=
@@ -43,7 +43,7 @@ needs() {
 # test, and a file system would stay in use after the test has unmounted it.
 isolate_mounts() {
     [ "${RAFT_TEST_MOUNTS:-}" != "$$" ] || return 0
-    unshare --mount --propagation private true 2>/dev/null || skip "this machine has no mount namespaces"
+    unshare --mount --propagation private true 2>/dev/null || skip "this host has no mount namespaces"
     RAFT_TEST_MOUNTS=$$ exec unshare --mount --propagation private -- "$0" "$@"
 }
 
@@ -56,7 +56,7 @@ prepare() {
 }
 
 # use_programs DIRECTORY: sets the directory of raftd and raftctl. With --probe it ends the test successfully, because
-# this machine can run it.
+# this host can run it.
 use_programs() {
     local program
     [ "$1" != --probe ] || exit 0

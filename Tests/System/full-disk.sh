@@ -7,7 +7,7 @@
 #
 #   Tests/System/full-disk.sh DIRECTORY-OF-PROGRAMS | --probe
 #
-# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this machine cannot run the test. --probe
+# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe
 # only checks whether it can.
 set -u
 : "${1:?usage: $0 DIRECTORY-OF-PROGRAMS | --probe}"
@@ -16,7 +16,7 @@ set -u
 needs mkfs.ext4 mount umount unshare fallocate
 isolate_mounts "$@"
 prepare
-make_disk disk1 288 2>/dev/null || skip "this machine cannot mount a file with ext4"
+make_disk disk1 288 2>/dev/null || skip "this host cannot mount a file with ext4"
 use_programs "$1"
 # A node allocates up to 16 MiB in advance, and notices a full disk only when it has used them: after about 70 of these
 # values.

@@ -1,7 +1,7 @@
 # Functions that make a network of three hosts, and partitions in it.
 #
 # Each host is a network namespace with the address 10.0.0.1, 10.0.0.2 or 10.0.0.3. A bridge in a fourth namespace
-# connects them, so that this machine's network is not changed. Needs ip and nft.
+# connects them, so that this host's network is not changed. Needs ip and nft.
 #
 #   build_network             makes the namespaces "$spaces-1", "$spaces-2", "$spaces-3" and "$spaces-switch"
 #   remove_network            removes them

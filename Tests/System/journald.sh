@@ -9,8 +9,8 @@
 # WRITE is a command that writes a key, and TRACE a command that makes the node record all events. Without them there is
 # no load. The command must record raft.node.started and end on SIGTERM.
 #
-# The test starts its own journald in a separate mount namespace, so that this machine's journal is not changed. Needs
-# root and systemd. Exit codes: 0 passed, 1 failed, 77 this machine cannot run the test. --probe only checks whether it
+# The test starts its own journald in a separate mount namespace, so that this host's journal is not changed. Needs
+# root and systemd. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe only checks whether it
 # can.
 set -u
 [ $# -gt 0 ] || { echo "usage: $0 COMMAND [ARGUMENT]... | --probe" >&2; exit 64; }

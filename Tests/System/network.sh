@@ -6,7 +6,7 @@
 # Each node has its own network namespace and address (hosts.bash). HOLD is the number of seconds for which a partial
 # partition must not cause a new term.
 #
-# Needs root, iproute2 and nftables. Exit codes: 0 passed, 1 failed, 77 this machine cannot run the test. --probe only
+# Needs root, iproute2 and nftables. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe only
 # checks whether it can.
 set -u
 : "${1:?usage: $0 DIRECTORY-OF-PROGRAMS | --probe}"
@@ -94,7 +94,7 @@ done
 check_partial() {
     local began
     began=$(now)
-    # On a busy machine there can be another election, but not one after the other.
+    # On a busy host there can be another election, but not one after the other.
     check "$1: no new term for $hold s" eventually keeps_its_term "$hold" 1 2 3
     echo "    after $(($(now) - began)) ms; term $term before, now $(highest_term 1 2 3); $(leader_among 1 2 3) leads"
     check "$1: writes are accepted" quietly ctl put "partial-$1" yes

@@ -7,7 +7,7 @@
 # flushing, so that all data that was not synced is lost. It affects one node, all three nodes, or all three nodes
 # twice: the second time while they start.
 #
-# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this machine cannot run the test. --probe
+# Needs root and the right to mount files. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe
 # only checks whether it can.
 set -u
 : "${1:?usage: $0 DIRECTORY-OF-PROGRAMS | --probe}"
@@ -29,7 +29,7 @@ for handle in handles: fcntl.ioctl(handle, 0x8004587d, struct.pack("I", 2))
 }
 
 # First check that a power failure really loses data that was not synced.
-make_disk probe 32 2>/dev/null || skip "this machine cannot mount a file with ext4"
+make_disk probe 32 2>/dev/null || skip "this host cannot mount a file with ext4"
 echo synced >"$work/probe/synced"
 sync -f "$work/probe/synced"
 echo lost >"$work/probe/unsynced"

@@ -1,7 +1,7 @@
 # Functions that run a real systemd as process 1 of a temporary container.
 #
-# The container uses the files of this machine, or of the system in the directory SYSTEM_ROOT. Its changes are kept in
-# memory, so that they do not affect this machine. Needs systemd-nspawn and nsenter.
+# The container uses the files of this host, or of the system in the directory SYSTEM_ROOT. Its changes are kept in
+# memory, so that they do not affect this host. Needs systemd-nspawn and nsenter.
 #
 #   box_start [NSPAWN-OPTION]...    starts the container; its files are in "$work". An option must name its network
 #   box COMMAND...                  runs a command in it
@@ -23,7 +23,7 @@ box_start() {
     local group end=$((SECONDS + 120)) state
     mkdir -p "$work/root"
     for group in $(box_groups); do mkdir -p "$group"; done
-    # Start only basic.target, and not the services of this machine.
+    # Start only basic.target, and not the services of this host.
     BOX_GROUPS=$(box_groups) setsid unshare --mount --propagation private bash -c '
         for group in $BOX_GROUPS; do echo $$ >"$group/cgroup.procs"; done
         mount -t tmpfs -o mode=755 tmpfs /run/systemd

@@ -6,12 +6,12 @@
 #
 #   Tests/System/systemd.sh PACKAGE.deb | --probe
 #
-# systemd runs in a temporary container, so that the package is not installed on this machine. SYSTEM_ROOT=DIR uses the
-# system in DIR instead of this machine's files. To create a minimal one:
+# systemd runs in a temporary container, so that the package is not installed on this host. SYSTEM_ROOT=DIR uses the
+# system in DIR instead of this host's files. To create a minimal one:
 #
 #   debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,liblmdb0 bookworm DIR
 #
-# Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this machine cannot run the test. --probe only
+# Needs root and systemd-nspawn. Exit codes: 0 passed, 1 failed, 77 this host cannot run the test. --probe only
 # checks whether it can.
 set -u
 directory=$(cd "$(dirname "$0")" && pwd)
@@ -34,11 +34,11 @@ if [ "${1:-}" != --inside ]; then
     }
     say "booting systemd"
     # Node 3 has its own disk, which can be frozen.
-    make_disk disk 1024 2>/dev/null || skip "this machine cannot mount a file with ext4"
+    make_disk disk 1024 2>/dev/null || skip "this host cannot mount a file with ext4"
     # Do not mount anything in /tmp, because the container has its own.
     places=(--bind="$work/disk:/var/lib/raftd/3" --bind-ro="$directory:/opt/raft-tests")
     [ "$1" = --probe ] || places+=(--bind-ro="$(realpath "$1"):/opt/raftd.deb")
-    box_start --private-network "${places[@]}" || skip "systemd does not start in a container on this machine"
+    box_start --private-network "${places[@]}" || skip "systemd does not start in a container on this host"
     [ "$1" != --probe ] || exit 0
     box bash /opt/raft-tests/systemd.sh --inside
     exit
@@ -63,7 +63,7 @@ check "the package installs" dpkg --install /opt/raftd.deb
 rmdir /var/lib/raftd/3/lost+found
 chown raftd: /var/lib/raftd/3
 work=$(mktemp -d /tmp/raft-system.XXXXXX)
-# The timeout is long, so that calls do not fail because the machine is busy.
+# The timeout is long, so that calls do not fail because the host is busy.
 load_patience=60s
 for unit in raftd@1.service raftd-peer@1.socket raftd-client@1.socket raftd.target; do
     check "$unit has no errors" systemd-analyze verify --man=no --recursive-errors=yes "$unit"

@@ -1,12 +1,12 @@
 #!/bin/bash
 # Runs the commands of the guide "A cluster across hosts" on three hosts, each with systemd and a network of its own.
 #
-#   Tests/System/across-machines.sh PACKAGE.deb | --probe
+#   Tests/System/across-hosts.sh PACKAGE.deb | --probe
 #
 # Checks under load that certificates are renewed, that a killed leader is replaced, and that authority and keys are
 # replaced, and that no call fails. Also checks which certificates are refused.
 #
-# Needs root, systemd-nspawn, iproute2, nftables and openssl. Exit codes: 0 passed, 1 failed, 77 this machine cannot run
+# Needs root, systemd-nspawn, iproute2, nftables and openssl. Exit codes: 0 passed, 1 failed, 77 this host cannot run
 # the test. --probe only checks whether it can.
 set -u
 if [ $# != 1 ] || [ "$1" != --probe ] && [ ! -f "$1" ]; then
@@ -39,13 +39,13 @@ build_network 2>"$work/network.error" ||
 for id in 1 2 3; do
     box_name=$spaces-$id
     box_start --network-namespace-path="/run/netns/$spaces-$id" --capability=CAP_NET_ADMIN ||
-        skip "systemd does not start in a container on this machine"
+        skip "systemd does not start in a container on this host"
     supervisor[$id]=$box_supervisor
     echo "$box_leader" >"$work/leader.$id"
 done
 [ "$1" != --probe ] || exit 0
 
-# The guide's computer is this machine, beside the bridge. Its checkout has the package and the scripts.
+# The operator of the guide works on this host, beside the bridge. Its checkout has the package and the scripts.
 mkdir -p "$work/checkout/.build/deb/usr/bin"
 cp "$1" "$work/checkout/.build/raftd_0.0.0_test.deb"
 dpkg-deb --extract "$1" "$work/package"
@@ -83,7 +83,7 @@ commands() {
             /^```sh$/ { is_command = 1 }' "$guide" | grep . || echo "echo 'the guide has no commands below: $heading' >&2; exit 1"
     done
 }
-# follow NAME COMMANDS [ID]: runs commands of the guide on this machine, or on a host, up to the first that fails.
+# follow NAME COMMANDS [ID]: runs commands of the guide here, or on one of the three hosts, up to the first that fails.
 follow() {
     local log=$work/guide.log
     local trap='trap '\''echo "exit code $? of: $BASH_COMMAND"'\'' ERR'
@@ -146,20 +146,20 @@ start_counting() {
     count_up &
     writers+=($!)
 }
-# The timeout is long, so that calls do not fail because the machine is busy.
+# The timeout is long, so that calls do not fail because the host is busy.
 load_patience=60s
 
 say "following the guide"
 # The first certificates expire soon, so that renewed ones can be told apart.
 follow "Prepare the files" "$(commands "Prepare the files" | sed 's/--cluster demo$/& --days 20/')" || conclude
 for id in 1 2 3; do
-    # Replaced connections end soon. A busy machine causes no elections.
+    # Replaced connections end soon. A busy host causes no elections.
     host $id mkdir -p /etc/systemd/system/raftd@.service.d
     host $id tee /etc/systemd/system/raftd@.service.d/test.conf >/dev/null <<'CONF'
 [Service]
 Environment=RAFTD_TLS_MAXIMUM_AGE=2s RAFTD_RAFT_ELECTION=1s..2s
 CONF
-    follow "Set up machine $id" \
+    follow "Set up host $id" \
         "$(commands "Set up each host" "Open the network" "Start the node" | sed "s/^N=1$/N=$id/")" $id || conclude
 done
 commands "Use the cluster" | grep '^export ' >"$work/exports"
