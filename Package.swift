@@ -91,6 +91,7 @@ let hidden = ["RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum", "CRaftC
 
 let development: [Target] = [
     // Tools.
+    module("RaftProcesses", ["RaftClient", "RaftCore", "RaftMembership", "RaftPlatform"], in: "Tools/RaftProcesses"),
     module(
         "RaftProof", ["RaftSimulation", "RaftTesting", "RaftCore", "RaftMembership"], in: "Tools/RaftProof",
         exclude: ["Switches"]),
@@ -98,13 +99,13 @@ let development: [Target] = [
         "raft-check",
         core + [
             "RaftProof", "RaftSimulation", "RaftTesting", "RaftClient", "RaftKeyValue", "RaftTransportUnix",
-            "RaftSockets", "CRaftChecksum", arguments, nioCore,
+            "RaftSockets", "RaftProcesses", "CRaftChecksum", arguments, nioCore,
         ], in: "Tools/raft-check"),
     program(
         "raft-bench",
         core + [
             "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
-            arguments, logging, nioCore, nioPosix,
+            "RaftProcesses", arguments, logging, nioCore, nioPosix,
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.
@@ -147,7 +148,7 @@ let development: [Target] = [
     tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
         "IntegrationTests",
-        ["RaftClient", "RaftKeyValue", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix", "TestHelpers"],
+        ["RaftProcesses", "RaftKeyValue", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix", "TestHelpers"],
         exclude: ["Faults"]),
     tests("ProofTests", ["RaftProof"]),
 ]

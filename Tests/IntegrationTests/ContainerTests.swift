@@ -1,6 +1,7 @@
 import Foundation
 import RaftClient
 import RaftCore
+import RaftProcesses
 import Testing
 
 private enum PlainUser {
@@ -14,21 +15,16 @@ private enum PlainUser {
 
     /// Whether this host can run the tests. Only root may mount, and an unprivileged user must be able to run the
     /// programs.
-    static let canMount: Bool = {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = arguments(volume: "/tmp", ["\(NodeProcess.binaries)/raftd", "--help"])
-        process.standardOutput = FileHandle.nullDevice
-        process.standardError = FileHandle.nullDevice
-        guard geteuid() == 0, (try? process.run()) != nil else { return false }
-        process.waitUntilExit()
-        return process.terminationStatus == 0
-    }()
+    static func canMount() async throws -> Bool {
+        guard geteuid() == 0 else { return false }
+        return try await (try? ChildProcess(arguments(volume: "/tmp", [programPath("raftd"), "--help"])))?.waitForExit()
+            == 0
+    }
 }
 
 extension RealProcesses {
     /// Runs nodes as in a container, where only the volume with the data directory is writable and permanent.
-    @Suite("Real processes in a container", .serialized, .enabled(if: PlainUser.canMount))
+    @Suite("Real processes in a container", .enabled { try await PlainUser.canMount() })
     struct ContainerTests {
         @Test("Without root and with a volume as data directory, the mark is in the volume and found again (M10)")
         func volume() async throws {
@@ -47,30 +43,26 @@ extension RealProcesses {
             bootstrap: true
             tracing: { sink: json }
             """.write(to: configuration, atomically: true, encoding: .utf8)
-            let log = directory.appendingPathComponent("log")
+            let log = directory.appendingPathComponent("log").path
             var options = RaftClientOptions()
             options.timeout = .seconds(1)
             options.connection.allowedUserIDs = [65534]
             for round in 1...2 {
-                let node = try NodeProcess(
-                    "/usr/bin/env",
-                    PlainUser.arguments(
-                        volume: volume.path,
-                        ["\(NodeProcess.binaries)/raftd", "run", "--config", configuration.path]), log: log)
-                defer { node.signal(SIGKILL) }
+                let command = [try programPath("raftd"), "run", "--config", configuration.path]
+                let node = try ChildProcess(PlainUser.arguments(volume: volume.path, command), errors: log)
+                defer { node.kill() }
                 let client = RaftClient(endpoints: [try RaftAddress("unix:@\(name).client")], options: options)
                 let before = try await poll("the node serves in round \(round)") { () -> Int? in
-                    guard node.isRunning else { throw Overdue(what: try String(contentsOf: log, encoding: .utf8)) }
+                    guard node.isRunning else { throw ProcessError(contents(of: log)) }
                     return try? await client.list("").count
                 }
                 #expect(before == round - 1)
                 _ = try await client.put("\(round)", "1")
-                await client.close()
                 node.signal(SIGTERM)
-                #expect(await node.waitForExit() == 0)
+                #expect(try await node.waitForExit() == 0)
             }
             #expect(FileManager.default.fileExists(atPath: volume.appendingPathComponent("raft.mark").path))
-            #expect(try !String(contentsOf: log, encoding: .utf8).contains("raft.mark.missing"))
+            #expect(!contents(of: log).contains("raft.mark.missing"))
         }
     }
 }

@@ -1,27 +1,25 @@
 import Foundation
 import RaftClient
 import RaftCore
+import RaftProcesses
 import Testing
 
 extension RealProcesses {
-    @Suite("Flight recordings of real processes", .serialized)
+    @Suite("Flight recordings of real processes")
     struct FlightRecorderTests {
         @Test("After a SIGKILL the recordings of three nodes show each leader, and why it changed")
         func killed() async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            for id in cluster.ids { cluster.environment[id] = ["RUNTIME_DIRECTORY": cluster.directory.path] }
+            let cluster = try ProcessCluster.make()
+            cluster.set(environment: ["RUNTIME_DIRECTORY": cluster.directory])
             try cluster.startAll()
             let old = try await cluster.leader()
             let client = try cluster.client()
             for number in 1...20 { _ = try await client.put("key \(number)", "value") }
-            await cluster.kill(old)
+            cluster.kill(old)
             let next = try await cluster.leader(among: cluster.ids.filter { $0 != old })
             _ = try await client.put("after", "value")
-            await client.close()
 
-            let files = cluster.ids.map { cluster.path("\($0).trace").path }
+            let files = cluster.ids.map { cluster.path("\($0).trace") }
             let merged = try await Ran.program("raftctl", ["trace", "--merge"] + files)
             #expect(merged.code == 0 && merged.error.isEmpty, "\(merged.error)")
             let lines = merged.output.split(separator: "\n")
@@ -44,54 +42,46 @@ extension RealProcesses {
 
             // The next process keeps the records of the previous one.
             try cluster.start(old)
-            _ = try await poll("node \(old) answers") { try await cluster.status(of: old) }
+            try await cluster.wait(for: old)
             let before = try await Ran.program("raftctl", ["trace", "--merge", files[old - 1] + ".previous"])
             #expect(before.output.contains("raft.leader.elected"))
-            isGood = true
         }
 
         @Test("A request or a signal changes the trace level of a running node, and its recording can be read")
         func running() async throws {
-            let cluster = try ProcessCluster(size: 1)
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
-            _ = try await cluster.leader()
-            let endpoint = ["--endpoint", cluster.clientAddress(1)]
-            let shown = try await Ran.program("raftctl", ["trace", "--output", "json"] + endpoint)
+            let cluster = try await ProcessCluster.started(size: 1)
+            let shown = try await cluster.raftctl(["trace", "--output", "json"])
             #expect(shown.output.contains(#""node":1"#) && shown.output.contains(#""core":"info""#), "\(shown)")
             #expect(!cluster.log(of: 1).contains("raft.commit.advanced"))
-            let set = try await Ran.program("raftctl", ["trace", "--level", "trace", "--module", "core"] + endpoint)
+            let set = try await cluster.raftctl(["trace", "--level", "trace", "--module", "core"])
             #expect(set.code == 0 && set.output.contains("core"), "\(set)")
             let client = try cluster.client()
             _ = try await client.put("key", "value")
-            await client.close()
-            _ = try await poll("the log has the commit") {
-                cluster.log(of: 1).contains(#""event":"raft.commit.advanced""#) ? true : nil
+            try await waitUntil("the log has the commit") {
+                cluster.log(of: 1).contains(#""event":"raft.commit.advanced""#)
             }
             #expect(!cluster.log(of: 1).contains(#""event":"raft.request.ended""#))
             for level in ["debug", "trace", "info"] {
-                cluster.nodes[1]?.signal(SIGUSR1)
-                _ = try await poll("level \(level)") {
-                    let shown = try await Ran.program("raftctl", ["trace", "--output", "json"] + endpoint)
+                try cluster.process(1).signal(SIGUSR1)
+                try await poll("level \(level)") {
+                    let shown = try await cluster.raftctl(["trace", "--output", "json"])
                     return shown.output.contains("\"clients\":\"\(level)\"") ? true : nil
                 }
             }
-            let saved = try await Ran.program("raftctl", ["trace", "--save", cluster.directory.path] + endpoint)
+            let saved = try await cluster.raftctl(["trace", "--save", cluster.directory])
             #expect(saved.code == 0, "\(saved)")
-            let dumped = try await Ran.program("raftctl", ["trace", "--dump"] + endpoint)
+            let dumped = try await cluster.raftctl(["trace", "--dump"])
             #expect(dumped.output.contains("raft.leader.elected") && dumped.output.contains("node 1 leads since"))
-            let merged = try await Ran.program("raftctl", ["trace", "--merge", cluster.path("1.trace").path])
+            let merged = try await Ran.program("raftctl", ["trace", "--merge", cluster.path("1.trace")])
             #expect(merged.output.contains("raft.commit.advanced"))
             for (arguments, word) in [
                 (["--merge", "/nowhere/1.trace"], "cannot read /nowhere/1.trace"),
-                (["--merge", cluster.path("1.yaml").path], "is not a flight recording"),
-                (["--level", "info", "--module", "nothing"] + endpoint, "unknown module “nothing”"),
+                (["--merge", cluster.path("1.yaml")], "is not a flight recording"),
+                (["--level", "info", "--module", "nothing"], "unknown module “nothing”"),
             ] {
-                let wrong = try await Ran.program("raftctl", ["trace"] + arguments)
+                let wrong = try await cluster.raftctl(["trace"] + arguments)
                 #expect(wrong.code != 0 && wrong.complains(of: word), "\(wrong)")
             }
-            isGood = true
         }
     }
 }

@@ -2,13 +2,14 @@ import Foundation
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProcesses
 import Testing
 
 /// Builds, sends and installs one gibibyte of state while clients write. This takes minutes and four gibibytes of disk,
 /// so it runs only with `make large`.
 extension RealProcesses {
     @Suite(
-        "Real processes with a large state", .serialized,
+        "Real processes with a large state",
         .enabled(if: ProcessInfo.processInfo.environment["RAFT_LARGE"] != nil))
     struct LargeStateTests {
         static let mebibyte = 1 << 20
@@ -17,56 +18,49 @@ extension RealProcesses {
 
         @Test("A snapshot of 1 GiB is sent, interrupted, resumed and installed without an election (S5, S6, S7)")
         func gibibyte() async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            for id in 1...3 {
-                cluster.environment[id] = [
-                    "RAFTD_RAFT_SNAPSHOT_ENTRIES": "0", "RAFTD_RAFT_SNAPSHOT_BYTES": "0",
-                    "RAFTD_RAFT_SNAPSHOT_RETAINED": "0", "RAFTD_RAFT_SNAPSHOT_PINNED": "0",
-                ]
-            }
-            try cluster.startAll()
+            let cluster = try await ProcessCluster.started([
+                "raft.snapshotEntries": "0", "raft.snapshotBytes": "0", "raft.snapshotRetained": "0",
+                "raft.snapshotPinned": "0",
+            ])
             let leader = try await cluster.leader()
             let away = leader % 3 + 1
-            await cluster.kill(away)
+            cluster.kill(away)
             let client = try cluster.client(timeout: .seconds(60))
             try await fill(client)
-            let before = try #require(try await cluster.status(of: leader))
+            let before = try await cluster.wait(for: leader)
             let load = Task { try await keepWriting(client) }
 
-            let building = MemoryWatch(cluster, leader)
+            let building = try MemoryWatch(cluster, leader)
             for id in 1...3 where id != away {
                 let exact = try cluster.client([id], followsLeader: false, timeout: .seconds(180))
                 let (snapshot, _) = try await exact.snapshot(compacting: true)
                 #expect(snapshot.size > 1 << 30)
-                await exact.close()
             }
             let built = await building.stop()
 
             try cluster.start(away)
-            let sending = MemoryWatch(cluster, leader)
-            let received = try await poll("a third of the body is there", within: 120) {
+            let sending = try MemoryWatch(cluster, leader)
+            let received = try await poll("a third of the body is there", within: .seconds(120)) {
                 part(of: cluster, away).flatMap { $0 > (1 << 30) / 3 ? $0 : nil }
             }
-            await cluster.kill(away)
+            cluster.kill(away)
             let kept = try #require(part(of: cluster, away))
             #expect(kept >= received)
             try cluster.start(away)
-            let installing = MemoryWatch(cluster, away)
-            let lowest = LowestPart()
-            let target = try #require(try await cluster.status(of: leader)).commitIndex
-            _ = try await poll("the state is installed", within: 240) {
-                if let size = part(of: cluster, away) { lowest.note(size) }
+            let installing = try MemoryWatch(cluster, away)
+            var lowest: Int?
+            let target = try await cluster.wait(for: leader).commitIndex
+            try await poll("the state is installed", within: .seconds(240)) {
+                if let size = part(of: cluster, away) { lowest = min(lowest ?? size, size) }
                 return try await cluster.status(of: away).flatMap { $0.appliedIndex >= target ? true : nil }
             }
             // The transfer continued where it was interrupted: the received part never became shorter.
-            #expect(lowest.value ?? 0 >= kept)
+            #expect(lowest ?? 0 >= kept)
             let installed = await installing.stop()
             let sent = await sending.stop()
             load.cancel()
             let writes = try await load.value
-            let after = try #require(try await cluster.status(of: leader))
+            let after = try await cluster.wait(for: leader)
             #expect(after.term == before.term && after.role == .leader)
             print(
                 "1 GiB in \(Self.count) values; RssAnon in MiB: building \(built), sending \(sent), "
@@ -76,8 +70,6 @@ extension RealProcesses {
             #expect(built.peak - built.first < 64)
             #expect(sent.peak - sent.first < 64)
             #expect(installed.peak - installed.last < 64)
-            await client.close()
-            isGood = true
         }
 
         private func fill(_ client: RaftClient) async throws {
@@ -115,18 +107,13 @@ extension RealProcesses {
 
         /// Returns the number of received bytes of a snapshot body.
         private func part(of cluster: ProcessCluster, _ id: Int) -> Int? {
-            let directory = cluster.path("\(id)").path
+            let directory = cluster.path("\(id)")
             let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
             guard let name = names.first(where: { $0.hasSuffix(".part") }) else { return nil }
             let attributes = try? FileManager.default.attributesOfItem(atPath: "\(directory)/\(name)")
             return (attributes?[.size] as? NSNumber)?.intValue
         }
     }
-}
-
-private final class LowestPart {
-    private(set) var value: Int?
-    func note(_ size: Int) { value = min(value ?? .max, size) }
 }
 
 /// Samples the anonymous resident memory of a node, in MiB, and keeps the greatest value.
@@ -140,12 +127,12 @@ private struct MemoryWatch {
 
     private let task: Task<Seen, Never>
 
-    init(_ cluster: ProcessCluster, _ id: Int) {
-        let process = cluster.nodes[id]?.process.processIdentifier ?? 0
+    init(_ cluster: ProcessCluster, _ id: Int) throws {
+        let process = try cluster.process(id).id
         task = Task {
             var seen = Seen()
             while !Task.isCancelled {
-                if let size = Self.anonymous(process) {
+                if let size = ChildProcess.memory("RssAnon", of: process).map({ $0 >> 20 }) {
                     if seen.first == 0 { seen.first = size }
                     seen.peak = max(seen.peak, size)
                     seen.last = size
@@ -160,12 +147,5 @@ private struct MemoryWatch {
     func stop() async -> Seen {
         task.cancel()
         return await task.value
-    }
-
-    private static func anonymous(_ process: Int32) -> Int? {
-        guard let text = try? String(contentsOfFile: "/proc/\(process)/status", encoding: .utf8),
-            let line = text.split(separator: "\n").first(where: { $0.hasPrefix("RssAnon:") })
-        else { return nil }
-        return line.split(separator: " ").compactMap { Int($0) }.first.map { $0 / 1024 }
     }
 }

@@ -2,11 +2,12 @@ import Foundation
 import Glibc
 import RaftClient
 import RaftCore
+import RaftProcesses
 import RaftSockets
 import Testing
 
 extension RealProcesses {
-    @Suite("Many clients", .serialized)
+    @Suite("Many clients")
     struct ManyClientsTests {
         /// The client's hello, as in `client-hello.hex`.
         private static let hello: [UInt8] = [
@@ -32,33 +33,25 @@ extension RealProcesses {
 
         @Test("Idle clients use no descriptors that the node needs, and operators can still connect (M10)")
         func idleClients() async throws {
-            let cluster = try ProcessCluster(size: 1)
-            defer { cluster.tearDown() }
-            let node = try NodeProcess(
-                "/bin/sh",
-                [
-                    "-c", "ulimit -n 256 && exec \"$0\" \"$@\"", "\(NodeProcess.binaries)/raftd", "run", "--config",
-                    cluster.path("1.yaml").path,
-                ], log: cluster.path("1.log"))
-            defer { node.signal(SIGKILL) }
+            let cluster = try ProcessCluster.make(size: 1)
+            try cluster.start(1, through: ["prlimit", "--nofile=256"])
             let client = try cluster.client()
             _ = try await client.put("before", "1")
             var idle: [Int32] = []
             defer { for descriptor in idle { close(descriptor) } }
-            for _ in 0..<300 { idle.append(try connect(to: cluster.path("1.client.sock").path)) }
+            for _ in 0..<300 { idle.append(try connect(to: cluster.path("1.client.sock"))) }
 
             // When the log grows, the node refreshes its mark. This must not need a free descriptor.
-            let mark = try Data(contentsOf: cluster.path("1.mark"))
+            let mark = FileManager.default.contents(atPath: cluster.path("1.mark"))
             _ = try await client.put("meanwhile", "2")
-            _ = try await poll("the mark is refreshed") {
-                let isFresh = try Data(contentsOf: cluster.path("1.mark")) != mark
-                return isFresh || !node.isRunning ? true : nil
+            try await poll("the mark is refreshed") {
+                let isFresh = FileManager.default.contents(atPath: cluster.path("1.mark")) != mark
+                return isFresh || !cluster.isRunning(1) ? true : nil
             }
-            #expect(node.isRunning, "\(cluster.log(of: 1))")
-            let status = try await Ran.program("raftctl", ["--endpoint", cluster.clientAddress(1), "status"])
+            #expect(cluster.isRunning(1), "\(cluster.log(of: 1))")
+            let status = try await cluster.raftctl(["status"])
             #expect(status.code == 0 && status.output.contains("leader"), "\(status)")
             #expect(cluster.log(of: 1).contains("clients.maximumConnections: is 4096, but only"))
-            await client.close()
         }
     }
 }

@@ -2,25 +2,22 @@ import Foundation
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Tests the recovery from a permanently lost quorum with real processes (rule Q1).
 extension RealProcesses {
-    @Suite("Recovering real processes after the loss of a majority", .serialized)
+    @Suite("Recovering real processes after the loss of a majority")
     struct RecoveryTests {
         private func recover(_ cluster: ProcessCluster, node id: Int, _ arguments: [String]) async throws -> Ran {
-            try await Ran.program("raftd", ["recover", "--config", cluster.path("\(id).yaml").path] + arguments)
-        }
-
-        private func remove(_ cluster: ProcessCluster, _ id: Int) throws {
-            try FileManager.default.removeItem(at: cluster.path("\(id)"))
-            try FileManager.default.removeItem(at: cluster.path("\(id).mark"))
+            try await Ran.program("raftd", ["recover", "--config", cluster.path("\(id).yaml")] + arguments)
         }
 
         /// Writes for a while, and then kills all nodes. Returns the acknowledged writes with their log indexes.
         private func filledAndKilled(_ cluster: ProcessCluster) async throws -> [String: LogIndex] {
             try cluster.startAll()
-            _ = try await cluster.leader()
+            try await cluster.leader()
             let client = try cluster.client()
             var written: [String: LogIndex] = [:]
             for number in 1...200 {
@@ -28,19 +25,15 @@ extension RealProcesses {
                 written["key-\(number)"] = index
                 // Two of three nodes acknowledge a write. The survivor must have all writes but the last.
                 guard number == 199 else { continue }
-                _ = try await poll("node 3 has all of it on its disk") {
-                    try await cluster.status(of: 3).flatMap { $0.appliedIndex >= index ? true : nil }
-                }
+                try await cluster.wait(for: 3, "has all of it on its disk") { $0.appliedIndex >= index }
             }
-            for id in cluster.ids { cluster.nodes[id]?.signal(SIGKILL) }
-            for id in cluster.ids { await cluster.nodes[id]?.waitForExit() }
-            await client.close()
+            cluster.killAll()
             return written
         }
 
         private func inspection(_ cluster: ProcessCluster, _ id: Int) async throws -> (cluster: String, last: UInt64) {
             let ran = try await Ran.program(
-                "raftd", ["inspect", cluster.path("\(id)").path, "--output", "json"])
+                "raftd", ["inspect", cluster.path("\(id)"), "--output", "json"])
             let object = try #require(JSONSerialization.jsonObject(with: Data(ran.output.utf8)) as? [String: Any])
             let group = try #require((object["groups"] as? [[String: Any]])?.first)
             let last = try #require((group["last"] as? [String: Any])?["index"] as? NSNumber)
@@ -50,25 +43,15 @@ extension RealProcesses {
 
         @Test(
             "The last of three nodes keeps its data, new nodes can join, and the old ones are refused (Q1)",
-            arguments: [false, true])
+            arguments: isProving ? [false, true] : [true])
         func lostForGood(compacts: Bool) async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            if compacts {
-                for id in 1...3 {
-                    cluster.environment[id] = [
-                        "RAFTD_RAFT_SNAPSHOT_ENTRIES": "50", "RAFTD_RAFT_SNAPSHOT_RETAINED": "10",
-                    ]
-                }
-            }
+            let cluster = try ProcessCluster.make()
+            if compacts { cluster.set(["raft.snapshotEntries": "50", "raft.snapshotRetained": "10"]) }
             let written = try await filledAndKilled(cluster)
             let (identity, last) = try await inspection(cluster, 3)
             // Keep the data of node 1, which returns later although it should not.
-            try FileManager.default.copyItem(at: cluster.path("1"), to: cluster.path("old"))
-            try FileManager.default.copyItem(at: cluster.path("1.mark"), to: cluster.path("old.mark"))
-            try remove(cluster, 1)
-            try remove(cluster, 2)
+            try cluster.moveData("1", to: "old")
+            try cluster.moveData("2", to: "lost")
 
             let asked = try await recover(cluster, node: 3, ["--survivor", "3"])
             #expect(asked.code == 64 && asked.complains(of: "nothing was changed", identity), "\(asked.error)")
@@ -87,42 +70,25 @@ extension RealProcesses {
             #expect(found.count >= 199)
 
             // Start empty nodes with the old ids. Their settings still ask to form a cluster of all three.
-            for id in [1, 2] {
-                try cluster.start(id)
-                try await cluster.answers(id)
-                let added = try await Ran.program(
-                    "raftctl",
-                    ["--endpoint", cluster.clientAddress(3), "member", "add", "\(id)=\(cluster.peerAddress(id))"])
-                #expect(added.code == 0, "\(added.error)")
-            }
+            for id in [1, 2] { try await cluster.add(id, at: [3]) }
             _ = try await client.put("after", "1")
-            let target = try #require(try await cluster.status(of: 3)).commitIndex
-            for id in [1, 2] {
-                _ = try await poll("node \(id) has all of it") {
-                    try await cluster.status(of: id).flatMap { $0.appliedIndex >= target ? true : nil }
-                }
-            }
+            for id in [1, 2] { try await cluster.wait(for: id, toCatchUpWith: 3) }
             let fresh = try cluster.client([1], followsLeader: false)
             #expect(try await fresh.list("key-", consistency: .stale).count == found.count)
-            await fresh.close()
 
             // The old member returns with its data.
-            await cluster.kill(1)
-            try remove(cluster, 1)
-            try FileManager.default.moveItem(at: cluster.path("old"), to: cluster.path("1"))
-            try FileManager.default.moveItem(at: cluster.path("old.mark"), to: cluster.path("1.mark"))
+            cluster.kill(1)
+            try cluster.moveData("1", to: "replaced")
+            try cluster.moveData("old", to: "1")
             let before = cluster.log(of: 1).count
             try cluster.start(1)
-            _ = try await poll("the old member is told") {
+            try await waitUntil("the old member is told") {
                 cluster.log(of: 1).dropFirst(before).contains(identity) && refusal(cluster, identity) != nil
-                    ? true : nil
             }
-            let term = try #require(try await cluster.status(of: 3)).term
+            let term = try await cluster.wait(for: 3).term
             _ = try await client.put("after", "2")
-            #expect(try #require(try await cluster.status(of: 3)).term == term)
+            #expect(try await cluster.wait(for: 3).term == term)
             #expect(try await client.get("after") == "2")
-            await client.close()
-            isGood = true
         }
 
         /// Returns the line in which a member of the new cluster refuses a member of the old one.
@@ -136,41 +102,34 @@ extension RealProcesses {
 
         @Test("A recovery is refused if another node has more of the log, if it runs, or if it is damaged (Q1)")
         func refused() async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
-            _ = try await cluster.leader()
+            let cluster = try await ProcessCluster.started()
             let client = try cluster.client()
             let first = try await client.put("first", "1")
-            _ = try await poll("node 3 has it") {
-                try await cluster.status(of: 3).flatMap { $0.appliedIndex >= first ? true : nil }
-            }
-            await cluster.kill(3)
-            _ = try await cluster.leader(among: [1, 2])
+            try await cluster.wait(for: 3, "has it") { $0.appliedIndex >= first }
+            cluster.kill(3)
+            try await cluster.leader(among: [1, 2])
             for number in 1...5 { _ = try await client.put("key-\(number)", "1") }
-            await client.close()
 
             let running = try await recover(cluster, node: 1, ["--survivor", "1"])
             #expect(running.code == 1 && running.complains(of: "is in use by process"), "\(running.error)")
-            for id in [1, 2] { await cluster.kill(id) }
+            cluster.kill([1, 2])
             let (identity, last) = try await inspection(cluster, 3)
 
-            let data = cluster.path("1").path
+            let data = cluster.path("1")
             let both = ["--survivor", "3", "--survivor", "1=\(data)"]
             let older = try await recover(cluster, node: 3, both + ["--confirm", identity])
             #expect(older.code == 1 && older.complains(of: "node 1 has a newer log", data), "\(older.error)")
             #expect(try await inspection(cluster, 3) == (identity, last))
             let newest = try await recover(
-                cluster, node: 1, ["--survivor", "1", "--survivor", "3=\(cluster.path("3").path)", "--output", "json"])
+                cluster, node: 1, ["--survivor", "1", "--survivor", "3=\(cluster.path("3"))", "--output", "json"])
             #expect(newest.output.contains(#""isNewer" : false"#) && newest.output.contains(#""isDone" : false"#))
 
             let incomplete = cluster.path("incomplete")
-            try FileManager.default.copyItem(at: cluster.path("1"), to: incomplete)
-            try FileManager.default.removeItem(at: incomplete.appendingPathComponent("OWNER"))
+            try FileManager.default.copyItem(atPath: cluster.path("1"), toPath: incomplete)
+            try FileManager.default.removeItem(atPath: incomplete + "/OWNER")
 
             for (arguments, word) in [
-                (["--survivor", "3", "--survivor", "1=\(incomplete.path)"], "its file OWNER is missing"),
+                (["--survivor", "3", "--survivor", "1=\(incomplete)"], "its file OWNER is missing"),
                 (["--survivor", "1"], "node 3"), (["--survivor", "3", "--survivor", "9"], "node 9 was not a member"),
                 (["--survivor", "3", "--survivor", "2=\(data)"], "is not the data directory of node 2"),
                 (["--survivor", "3", "--address", "nowhere"], "nowhere"),
@@ -184,26 +143,26 @@ extension RealProcesses {
             }
 
             // The mark is from a later start than the data.
-            try FileManager.default.copyItem(at: cluster.path("3"), to: cluster.path("copy"))
+            try FileManager.default.copyItem(atPath: cluster.path("3"), toPath: cluster.path("copy"))
             try cluster.start(3)
-            _ = try await poll("node 3 runs") { try await cluster.status(of: 3) }
-            await cluster.kill(3)
-            try FileManager.default.removeItem(at: cluster.path("3"))
-            try FileManager.default.moveItem(at: cluster.path("copy"), to: cluster.path("3"))
+            try await cluster.wait(for: 3)
+            cluster.kill(3)
+            try FileManager.default.removeItem(atPath: cluster.path("3"))
+            try FileManager.default.moveItem(atPath: cluster.path("copy"), toPath: cluster.path("3"))
             let amnesiac = try await recover(cluster, node: 3, ["--survivor", "3", "--confirm", identity])
             #expect(amnesiac.code == 65 && amnesiac.complains(of: "older than it was", "--accept amnesia"))
 
-            try FileManager.default.copyItem(at: cluster.path("3"), to: cluster.path("keep"))
+            try FileManager.default.copyItem(atPath: cluster.path("3"), toPath: cluster.path("keep"))
             let accepted = try await recover(
                 cluster, node: 3, ["--survivor", "3", "--confirm", identity, "--accept", "amnesia"])
             #expect(accepted.code == 0 && accepted.output.contains("new cluster"), "\(accepted.error)")
             try cluster.start(3)
             #expect(try await cluster.leader(among: [3]) == 3)
-            await cluster.kill(3)
-            try remove(cluster, 3)
-            try FileManager.default.moveItem(at: cluster.path("keep"), to: cluster.path("3"))
+            cluster.kill(3)
+            try cluster.moveData("3", to: "recovered")
+            try FileManager.default.moveItem(atPath: cluster.path("keep"), toPath: cluster.path("3"))
 
-            let handle = try FileHandle(forUpdating: cluster.path("3").appendingPathComponent("raft.mdb"))
+            let handle = try FileHandle(forUpdating: URL(filePath: cluster.path("3/raft.mdb")))
             let bytes = try #require(try handle.readToEnd())
             let place = try #require(bytes.range(of: Data("first".utf8))).lowerBound
             try handle.seek(toOffset: UInt64(place))
@@ -214,7 +173,6 @@ extension RealProcesses {
             #expect(damaged.code == 1 && damaged.complains(of: "is damaged", "--accept damage"), "\(damaged.error)")
             let cut = try await recover(cluster, node: 3, arguments + ["--accept", "damage"])
             #expect(cut.code == 0 && cut.output.contains("damaged "), "\(cut.error)")
-            isGood = true
         }
     }
 }

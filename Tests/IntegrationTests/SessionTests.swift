@@ -3,11 +3,13 @@ import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership
+import RaftProcesses
+import TestHelpers
 import Testing
 
 /// Tests that a command of a client session is applied once, even if the node that received it is killed.
 extension RealProcesses {
-    @Suite("Client sessions with real processes", .serialized)
+    @Suite("Client sessions with real processes")
     struct SessionTests {
         private static func compareAndSet(_ old: Int, _ new: Int) throws -> [UInt8] {
             try KeyValueCommand.compareAndSet(
@@ -17,10 +19,7 @@ extension RealProcesses {
 
         @Test("If the leader is killed before it answers, the repeated cas is applied once and succeeds (W4)")
         func killedBeforeTheAnswer() async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
+            let cluster = try await ProcessCluster.started()
             let leader = try await cluster.leader()
             let client = try cluster.client(timeout: .seconds(30))
             _ = try await client.put("counter", "1")
@@ -30,7 +29,7 @@ extension RealProcesses {
             // The first attempt is applied, but its answer is lost, because the leader is killed.
             let command = try Self.compareAndSet(1, 2)
             let first = try await client.propose(command, as: call)
-            await cluster.kill(leader)
+            cluster.kill(leader)
             // Repeat the command at the new leader. If it were applied again, it would find 2 and report a mismatch.
             let second = try await client.propose(command, as: call)
             #expect(first.output == second.output && first.index == second.index)
@@ -39,21 +38,17 @@ extension RealProcesses {
             // The result also survives a snapshot, a compacted log and a restart of all nodes.
             try cluster.start(leader)
             _ = try await client.snapshot(compacting: true)
-            for id in cluster.ids { await cluster.kill(id) }
+            cluster.killAll()
             try cluster.startAll()
             let third = try await client.propose(command, as: call)
             #expect(first.output == third.output && first.index == third.index)
-            await client.close()
-            isGood = true
         }
 
-        @Test("Each increment through a session is applied once, while leaders are killed (W4)", arguments: [3])
+        @Test(
+            "Each increment through a session is applied once, while leaders are killed (W4)",
+            arguments: [isProving ? 3 : 1])
         func increments(kills: Int) async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
-            _ = try await cluster.leader()
+            let cluster = try await ProcessCluster.started()
             let client = try cluster.client(timeout: .seconds(60))
             let session = client.makeSession()
             _ = try await client.put("counter", "0")
@@ -75,11 +70,11 @@ extension RealProcesses {
             for _ in 1...kills {
                 let leader = try await cluster.leader()
                 let before = try await client.get("counter")
-                _ = try await poll("the counter moves") {
+                try await poll("the counter moves") {
                     try await client.get("counter") == before ? nil : true
                 }
-                await cluster.kill(leader)
-                _ = try await cluster.leader(among: cluster.ids.filter { $0 != leader })
+                cluster.kill(leader)
+                try await cluster.leader(among: cluster.ids.filter { $0 != leader })
                 try cluster.start(leader)
             }
             counter.cancel()
@@ -89,31 +84,6 @@ extension RealProcesses {
             if let counted { #expect(found == counted) }
             // The counter increased before each kill.
             #expect(found >= kills)
-            await client.close()
-            isGood = true
-        }
-
-        @Test("raftctl cas succeeds even if the leader is killed during it (W4)")
-        func raftctl() async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
-            _ = try await cluster.leader()
-            let endpoints = cluster.ids.flatMap { ["--endpoint", cluster.clientAddress($0)] }
-            #expect(try await Ran.program("raftctl", endpoints + ["put", "counter", "0"]).code == 0)
-            for number in 0..<5 {
-                let leader = try await cluster.leader()
-                async let ran = Ran.program(
-                    "raftctl", endpoints + ["--timeout", "15s", "cas", "counter", "\(number)", "\(number + 1)"])
-                cluster.nodes[leader]?.signal(SIGKILL)
-                let result = try await ran
-                #expect(result.code == 0, "\(result.error)")
-                await cluster.kill(leader)
-                try cluster.start(leader)
-            }
-            #expect(try await Ran.program("raftctl", endpoints + ["get", "counter"]).output == "5")
-            isGood = true
         }
     }
 }

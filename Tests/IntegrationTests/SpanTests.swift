@@ -1,35 +1,25 @@
 import Foundation
 import RaftClient
 import RaftCore
+import RaftProcesses
 import Testing
 
 extension RealProcesses {
-    @Suite("The trace of one write through four processes", .serialized)
+    @Suite("The trace of one write through four processes")
     struct SpanTests {
-        private func cluster(_ spans: String) throws -> ProcessCluster {
-            let cluster = try ProcessCluster()
-            for id in cluster.ids {
-                cluster.environment[id] = ["RAFTD_TRACING_SPANS": spans]
-                if spans == "otlp" {
-                    cluster.environment[id]?["RAFTD_TRACING_SPANS_FILE"] = cluster.path("\(id).spans").path
-                }
-            }
-            try cluster.startAll()
-            return cluster
-        }
-
         @Test("raftctl starts the trace, every node records its spans, and raftd spans shows one tree")
         func file() async throws {
-            let cluster = try cluster("otlp")
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
+            let cluster = try ProcessCluster.make()
+            for id in cluster.ids {
+                cluster.set(["tracing.spans": "otlp", "tracing.spansFile": cluster.path("\(id).spans")], of: [id])
+            }
+            try cluster.startAll()
             let leader = try await cluster.leader()
-            let endpoints = cluster.ids.flatMap { ["--endpoint", cluster.clientAddress($0)] }
-            let own = cluster.path("client.spans").path
-            let put = try await Ran.program("raftctl", endpoints + ["--spans", own, "put", "key", "value"])
+            let own = cluster.path("client.spans")
+            let put = try await cluster.raftctl(["--spans", own, "put", "key", "value"])
             #expect(put.code == 0, "\(put)")
             let trace = try #require(put.error.firstMatch(of: /^trace ([0-9a-f]{32})\n/)).output.1
-            let files = [own] + cluster.ids.map { cluster.path("\($0).spans").path }
+            let files = [own] + cluster.ids.map { cluster.path("\($0).spans") }
             let shown = try await poll("every state machine has applied it") {
                 let shown = try await Ran.program("raftd", ["spans", "--trace", String(trace)] + files)
                 let index = shown.output.firstMatch(of: /raft\.serve index=(\d+) message=propose outcome/)?.output.1
@@ -63,55 +53,48 @@ extension RealProcesses {
 
             // This also holds for commands that ask each node separately.
             for command in [["status"], ["metrics"], ["trace"], ["member", "list"]] {
-                let asked = try await Ran.program("raftctl", endpoints + ["--spans", own] + command)
+                let asked = try await cluster.raftctl(["--spans", own] + command)
                 let trace = asked.error.firstMatch(of: /^trace ([0-9a-f]{32})\n/)?.output.1
                 #expect(asked.code == 0 && trace != nil, "\(asked)")
                 let shown = try await Ran.program("raftd", ["spans", "--trace", String(trace ?? ""), own])
                 #expect(shown.output.contains("raft.call ") && shown.output.contains("raft.command "), "\(shown)")
             }
 
-            let env = try await Ran.program(
-                "raftctl", endpoints + ["put", "key", "other"],
+            let env = try await cluster.raftctl(
+                ["put", "key", "other"],
                 environment: ["TRACEPARENT": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"])
             #expect(env.code == 0 && env.error.isEmpty)
-            _ = try await poll("the trace of the environment is continued") {
+            try await poll("the trace of the environment is continued") {
                 let shown = try await Ran.program(
                     "raftd", ["spans", "--trace", "4bf92f3577b34da6a3ce929d0e0e4736"] + files)
                 return shown.output.contains("raft.serve ") ? true : nil
             }
-            isGood = true
         }
 
         @Test("Spans can be written to the trace sink with their ids, and wrong input causes a one-line error")
         func records() async throws {
-            let cluster = try cluster("sink")
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            _ = try await cluster.leader()
-            let endpoints = cluster.ids.flatMap { ["--endpoint", cluster.clientAddress($0)] }
-            let put = try await Ran.program(
-                "raftctl", endpoints + ["put", "key", "value"],
+            let cluster = try await ProcessCluster.started(["tracing.spans": "sink"])
+            let put = try await cluster.raftctl(
+                ["put", "key", "value"],
                 environment: ["TRACEPARENT": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"])
             #expect(put.code == 0, "\(put)")
-            _ = try await poll("every node has a record") {
+            try await poll("every node has a record") {
                 cluster.ids.allSatisfy {
                     cluster.log(of: $0).contains(#""trace.id":"4bf92f3577b34da6a3ce929d0e0e4736""#)
                 } ? true : nil
             }
-            let wrong = try await Ran.program(
-                "raftctl", endpoints + ["put", "key", "none"], environment: ["TRACEPARENT": "00-4bf9-01"])
+            let wrong = try await cluster.raftctl(["put", "key", "none"], environment: ["TRACEPARENT": "00-4bf9-01"])
             #expect(wrong.code == 64 && wrong.error.split(separator: "\n").count == 1, "\(wrong)")
             #expect(wrong.error.contains("TRACEPARENT is “00-4bf9-01”"))
             let missing = try await Ran.program("raftd", ["spans", "/nowhere"])
             #expect(missing.code == 1 && missing.error == "raftd: /nowhere cannot be read\n", "\(missing)")
-            let junk = cluster.path("junk").path
+            let junk = cluster.path("junk")
             try "{\n".write(toFile: junk, atomically: true, encoding: .utf8)
             let broken = try await Ran.program("raftd", ["spans", junk])
             #expect(broken.code == 1 && broken.error.contains("has no spans in OTLP JSON format"), "\(broken)")
-            let unwritable = try await Ran.program("raftctl", endpoints + ["--spans", "/nowhere/x", "put", "a", "b"])
+            let unwritable = try await cluster.raftctl(["--spans", "/nowhere/x", "put", "a", "b"])
             #expect(
                 unwritable.code == 1 && unwritable.complains(of: "cannot write spans to /nowhere/x"), "\(unwritable)")
-            isGood = true
         }
     }
 }

@@ -1,23 +1,20 @@
 import Foundation
 import RaftClient
+import RaftProcesses
 import Testing
 
 extension RealProcesses {
-    @Suite("Real processes at a terminal", .serialized)
+    @Suite("Real processes at a terminal")
     struct TerminalTests {
         /// Returns the output of `raftctl` on a terminal, up to the end of its last line.
         private func atTerminal(_ arguments: [String]) async throws -> String {
             var (terminal, program): (Int32, Int32) = (-1, -1)
             try #require(openpty(&terminal, &program, nil, nil, nil) == 0)
             defer { close(terminal) }
-            let process = Process()
-            process.executableURL = URL(fileURLWithPath: "\(NodeProcess.binaries)/raftctl")
-            process.arguments = arguments
-            process.standardInput = FileHandle.nullDevice
-            process.standardOutput = FileHandle(fileDescriptor: program, closeOnDealloc: true)
-            try process.run()
-            process.waitUntilExit()
-            try #require(process.terminationStatus == 0)
+            defer { close(program) }
+            let process = try ChildProcess(
+                [programPath("raftctl")] + arguments, output: String(cString: ttyname(program)))
+            try #require(try await process.waitForExit() == 0)
             var text = ""
             var bytes = [UInt8](repeating: 0, count: 4096)
             while !text.hasSuffix("\r\n") {
@@ -30,18 +27,13 @@ extension RealProcesses {
 
         @Test("Control characters in keys and values are escaped on a terminal, and unchanged elsewhere")
         func controls() async throws {
-            let cluster = try ProcessCluster(size: 1)
-            defer { cluster.tearDown() }
-            try cluster.startAll()
-            _ = try await cluster.leader()
+            let cluster = try await ProcessCluster.started(size: 1)
             let client = try cluster.client()
             _ = try await client.put("a\u{7}", "\u{1B}[2J")
-            await client.close()
-            let endpoint = ["--endpoint", cluster.clientAddress(1)]
-            #expect(try await atTerminal(endpoint + ["get", "a\u{7}"]) == "\\x1b[2J\r\n")
-            #expect(try await atTerminal(endpoint + ["list"]) == "a\\x07\t\\x1b[2J\r\n")
-            #expect(try await Ran.program("raftctl", endpoint + ["get", "a\u{7}"]).output == "\u{1B}[2J")
-            #expect(try await Ran.program("raftctl", endpoint + ["list"]).output == "a\u{7}\t\u{1B}[2J\n")
+            #expect(try await atTerminal(cluster.endpoints() + ["get", "a\u{7}"]) == "\\x1b[2J\r\n")
+            #expect(try await atTerminal(cluster.endpoints() + ["list"]) == "a\\x07\t\\x1b[2J\r\n")
+            #expect(try await cluster.raftctl(["get", "a\u{7}"]).output == "\u{1B}[2J")
+            #expect(try await cluster.raftctl(["list"]).output == "a\u{7}\t\u{1B}[2J\n")
         }
     }
 }

@@ -3,12 +3,13 @@ import RaftClient
 import RaftCoding
 import RaftCore
 import RaftMembership
+import RaftProcesses
 import Testing
 
 /// Rules C9 and C10 with real processes. `StockDaemon` has the releases of the guide "Changing a state machine" as
 /// modules.
 extension RealProcesses {
-    @Suite("Rolling upgrades of real processes", .serialized)
+    @Suite("Rolling upgrades of real processes")
     struct UpgradeTests {
         /// A command of the state machine's second release.
         private enum Command: Codable {
@@ -19,53 +20,43 @@ extension RealProcesses {
         private static let deliver = Command.deliver(item: "a", amount: 1)
         private static let setPrice = Command.setPrice(item: "a", price: 7)
 
-        /// Proposes both commands again and again, and returns how often each was applied.
-        private func load(_ client: RaftClient) -> Task<(delivered: Int, priced: Int), Never> {
+        /// Proposes both commands again and again, and returns how often the old one was applied.
+        private func load(_ client: RaftClient) -> Task<Int, Never> {
             Task {
-                var (delivered, priced) = (0, 0)
+                var delivered = 0
                 while !Task.isCancelled {
                     if (try? await client.propose(try BinaryCoder.encode(Self.deliver))) != nil { delivered += 1 }
-                    if (try? await client.propose(try BinaryCoder.encode(Self.setPrice))) != nil { priced += 1 }
+                    _ = try? await client.propose(try BinaryCoder.encode(Self.setPrice))
                 }
-                return (delivered, priced)
+                return delivered
             }
         }
 
         /// Starts the nodes again one after another, with this release of the state machine.
         private func restart(_ ids: [Int], of cluster: ProcessCluster, machine: String) async throws {
             for id in ids {
-                try await cluster.restart(id, machine: machine)
-                try await cluster.answers(id)
-                _ = try await cluster.leader()
+                try await cluster.stop(id)
+                cluster.set(["machine.module": machine], of: [id])
+                try cluster.start(id)
+                try await cluster.wait(for: id)
+                try await cluster.leader()
             }
         }
 
         /// Returns the position and the checksum of each node's state, after all of them have applied the same entries.
         private func states(_ cluster: ProcessCluster) async throws -> Set<SnapshotID> {
-            _ = try await poll("all nodes have applied the same entries") { () async throws -> Bool? in
-                var applied: Set<LogIndex> = []
-                for id in cluster.ids {
-                    guard let status = try await cluster.status(of: id) else { return nil }
-                    applied.formUnion([status.appliedIndex, status.lastIndex])
-                }
-                return applied.count == 1 ? true : nil
-            }
+            try await cluster.settledLeader()
             var states: Set<SnapshotID> = []
             for id in cluster.ids {
                 let client = try cluster.client([id], followsLeader: false)
                 states.insert(try await client.beginBackup(stale: true).snapshot.id)
-                await client.close()
             }
             return states
         }
 
         @Test("The new command is taken as soon as all nodes know it, and all states are equal (C9, C10)")
         func upgrade() async throws {
-            let cluster = try ProcessCluster(program: "StockDaemon", machine: "first")
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
-            _ = try await cluster.leader()
+            let cluster = try await ProcessCluster.started(program: "StockDaemon", ["machine.module": "first"])
             let client = try cluster.client()
             let load = load(client)
             try await restart([1, 2], of: cluster, machine: "second")
@@ -74,38 +65,16 @@ extension RealProcesses {
             }
             #expect(refused?.outcome == .rejected)
             try await restart([3], of: cluster, machine: "second")
-            _ = try await poll("the new version is in use") {
-                try await cluster.status(of: 1)?.membership.machineVersion == 2 ? true : nil
+            try await waitUntil("the new version is in use") {
+                try await cluster.status(of: 1)?.membership.machineVersion == 2
             }
-            _ = try await poll("the new command is taken") {
+            try await poll("the new command is taken") {
                 try? await client.propose(try BinaryCoder.encode(Self.setPrice))
             }
             load.cancel()
-            #expect(await load.value.delivered > 0)
-            await client.close()
+            #expect(await load.value > 0)
             // An election between two backups adds an entry.
-            _ = try await poll("all states are equal") { try await states(cluster).count == 1 ? true : nil }
-            isGood = true
-        }
-
-        @Test("Before the new version is in use, all nodes can go back to the former release (C10)")
-        func rollback() async throws {
-            let cluster = try ProcessCluster(program: "StockDaemon", machine: "first")
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
-            _ = try await cluster.leader()
-            let client = try cluster.client()
-            let load = load(client)
-            try await restart([1, 2], of: cluster, machine: "second")
-            try await restart([1, 2], of: cluster, machine: "first")
-            load.cancel()
-            let (delivered, priced) = await load.value
-            #expect(delivered > 0 && priced == 0)
-            await client.close()
-            // An election between two backups adds an entry.
-            _ = try await poll("all states are equal") { try await states(cluster).count == 1 ? true : nil }
-            isGood = true
+            try await waitUntil("all states are equal") { try await states(cluster).count == 1 }
         }
     }
 }

@@ -1,50 +1,40 @@
-import Foundation
 import RaftClient
 import RaftKeyValue
+import RaftProcesses
 import Testing
 
 extension RealProcesses {
-    @Suite("Watching keys of real processes", .serialized)
+    @Suite("Watching keys of real processes")
     struct WatchTests {
-        private func lines(_ file: URL) -> [String] {
-            ((try? String(contentsOf: file, encoding: .utf8)) ?? "").split(separator: "\n").map(String.init)
+        private func lines(_ file: String) -> [String] {
+            contents(of: file).split(separator: "\n").map(String.init)
         }
 
         @Test("raftctl watch prints all keys and then each change, even if the node that it asks ends")
         func changes() async throws {
-            let cluster = try ProcessCluster()
-            var isGood = false
-            defer { cluster.tearDown(keepFiles: !isGood) }
-            try cluster.startAll()
+            let cluster = try await ProcessCluster.started()
             let leader = try await cluster.leader()
-            let client = try cluster.client(timeout: .seconds(20))
+            let client = try cluster.client()
             _ = try await client.put("app/a", "1")
             _ = try await client.put("other", "1")
             let output = cluster.path("watched")
-            let watch = try NodeProcess(
-                "raftctl",
-                cluster.ids.flatMap { ["--endpoint", cluster.clientAddress($0)] }
-                    + ["--timeout", "1s", "watch", "app/", "--interval", "20ms"],
-                log: cluster.path("complaints"), output: output)
-            defer { watch.signal(SIGKILL) }
+            let arguments = cluster.endpoints() + ["--timeout", "1s", "watch", "app/", "--interval", "20ms"]
+            let watch = try ChildProcess([programPath("raftctl")] + arguments, output: output)
+            defer { watch.kill() }
             func seen(_ expected: [String]) async throws {
-                _ = try await poll("\(expected.last ?? "") is seen") {
-                    lines(output).count >= expected.count ? true : nil
-                }
+                try await waitUntil("\(expected.last ?? "") is seen") { lines(output).count >= expected.count }
                 #expect(lines(output) == expected)
             }
             try await seen(["app/a\t1"])
             _ = try await client.put("app/b", "line\nline")
             try await seen(["app/a\t1", "app/b\tline\\nline"])
-            await cluster.kill(leader)
+            cluster.kill(leader)
             _ = try await client.put("app/a", "2")
             try await seen(["app/a\t1", "app/b\tline\\nline", "app/a\t2"])
             let delete = try KeyValueCommand.delete(key: Array("app/a".utf8)).encoded()
             _ = try await client.propose(delete)
             try await seen(["app/a\t1", "app/b\tline\\nline", "app/a\t2", "app/a"])
             #expect(watch.isRunning)
-            await client.close()
-            isGood = true
         }
 
         @Test("A watch that cannot begin ends with an error, like any other command")

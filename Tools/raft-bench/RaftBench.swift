@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import RaftProcesses
 
 /// The command `raft-bench`, which measures the throughput and latency of a cluster.
 @main

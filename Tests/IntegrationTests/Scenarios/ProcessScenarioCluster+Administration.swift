@@ -2,6 +2,7 @@ import Foundation
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProcesses
 import RaftProof
 
 // Each call uses its own client, which finds the leader, as `raftctl` does.
@@ -25,23 +26,20 @@ extension ProcessScenarioCluster {
     ) async throws -> ScenarioOutcome {
         let endpoints = node.map { [number($0)] } ?? processes.ids + processes.spares
         let client = try processes.client(endpoints, followsLeader: node == nil, timeout: time.timeout)
-        let outcome: ScenarioOutcome
         do {
             try await call(client)
-            outcome = .done
+            return .done
         } catch let error as RaftError where error.outcome == .rejected {
-            outcome = .rejected("\(error)")
+            return .rejected("\(error)")
         } catch {
-            outcome = .unknown("\(error)")
+            return .unknown("\(error)")
         }
-        await client.close()
-        return outcome
     }
 
     func empty(_ node: NodeID) async throws {
-        guard processes.nodes[number(node)]?.isRunning != true else {
+        guard !processes.isRunning(number(node)) else {
             throw ScenarioFailure(.level, "node \(node) cannot be emptied: it runs")
         }
-        try FileManager.default.removeItem(at: processes.path("\(number(node))"))
+        try FileManager.default.removeItem(atPath: processes.path("\(number(node))"))
     }
 }

@@ -2,10 +2,11 @@ import Foundation
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProcesses
 import RaftProof
 
-/// A cluster of `raftd` processes with LMDB and Unix sockets. It kills and pauses them with signals, uses the client
-/// library, and cuts links with a relay.
+/// Runs scenarios on a `ProcessCluster`. It kills and pauses nodes with signals, uses the client library, and cuts
+/// links with a relay.
 final class ProcessScenarioCluster: ScenarioCluster {
     let history = ScenarioHistory()
     let processes: ProcessCluster
@@ -15,38 +16,28 @@ final class ProcessScenarioCluster: ScenarioCluster {
     private let readerConsistency: ReadGuarantee
     private var load: RunningLoad?
     private var clients: [Int: ScenarioClient] = [:]
-    /// A client with a permanent connection to each node.
-    private var askers: [NodeID: RaftClient] = [:]
-    /// Clients with a longer timeout, also one for each node.
-    private var readers: [NodeID: RaftClient] = [:]
 
-    /// Starts the processes.
+    /// Prepares the nodes, which the scenario starts.
     /// - Parameter readerConsistency: The consistency that readers of a single node ask for.
     init(
         spares: Int = 0, timeout: Duration = .seconds(20), readerConsistency: ReadGuarantee = .linearizable
-    ) throws {
+    ) async throws {
         time = RealTime(timeout: timeout)
         self.readerConsistency = readerConsistency
-        let processes = try ProcessCluster(spares: spares, isRelayed: true)
-        self.processes = processes
+        processes = try .make(spares: spares)
         func nodes(_ ids: [Int]) -> [NodeID] { ids.map { NodeID(UInt64($0)) } }
         known = KnownMembers(members: nodes(processes.ids), spares: nodes(processes.spares))
-        relay = try PeerRelay(
-            (processes.ids + processes.spares).map { id in
-                (id, processes.path("\(id).relay.sock").path, processes.path("\(id).sock").path)
-            })
+        relay = try await PeerRelay(processes)
         // The chunks are so small that a snapshot has several.
-        for id in everybody { processes.environment[id] = ["RAFTD_RAFT_SNAPSHOT_CHUNK_BYTES": "4KiB"] }
+        processes.set(["raft.snapshotChunkBytes": "4KiB"])
     }
 
-    /// Stops all processes. The directory of a failed scenario is kept.
-    func shutdown(keepFiles: Bool) async {
-        try? await stopLoad()
-        for client in clients.values { await client.client.close() }
-        for client in Array(askers.values) + Array(readers.values) { await client.close() }
-        processes.tearDown(keepFiles: keepFiles)
-        for id in everybody { await processes.nodes[id]?.waitForExit() }
-        relay.stop()
+    /// Stops the load and the relay.
+    /// - Returns: The number of bytes that were lost on cut links.
+    @discardableResult
+    func shutdown() async throws -> Int {
+        try await stopLoad()
+        return try await relay.stop()
     }
 
     var nodes: [NodeID] { known.members }
@@ -55,49 +46,34 @@ final class ProcessScenarioCluster: ScenarioCluster {
 
     private var everybody: [Int] { processes.ids + processes.spares }
 
-    func address(of node: NodeID) -> String { processes.memberAddress(number(node)) }
+    func address(of node: NodeID) -> String { relay.address(of: number(node)) }
 
     var now: UInt64 { time.now }
 
     func number(_ node: NodeID) -> Int { Int(node.rawValue) }
 
-    private func process(_ node: NodeID) throws -> NodeProcess {
-        guard let process = processes.nodes[number(node)] else {
-            throw ScenarioFailure(.level, "node \(node) was never started")
-        }
-        return process
-    }
-
     // MARK: Nodes
 
-    func start(_ node: NodeID) async throws {
-        try processes.start(number(node))
-        relay.know(try process(node).process.processIdentifier, as: number(node))
-    }
+    func start(_ node: NodeID) async throws { try processes.start(number(node)) }
 
-    func kill(_ node: NodeID) async throws {
-        let process = try process(node)
-        await processes.kill(number(node))
-        relay.forget(process.process.processIdentifier)
-    }
+    func kill(_ node: NodeID) async throws { processes.kill(number(node)) }
 
-    func pause(_ node: NodeID) async throws { try process(node).signal(SIGSTOP) }
+    func pause(_ node: NodeID) async throws { try processes.process(number(node)).signal(SIGSTOP) }
 
-    func resume(_ node: NodeID) async throws { try process(node).signal(SIGCONT) }
+    func resume(_ node: NodeID) async throws { try processes.process(number(node)).signal(SIGCONT) }
 
     func cut(from source: NodeID, to target: NodeID) async throws {
-        relay.cut(from: number(source), to: number(target))
+        try await relay.cut(from: number(source), to: number(target))
     }
 
-    func heal() async throws { relay.heal() }
-
-    var lostBytes: Int { relay.lostBytes }
+    func heal() async throws { try await relay.heal() }
 
     // MARK: Status
 
     func status(_ node: NodeID) async throws -> ScenarioStatus? {
-        guard processes.nodes[number(node)]?.isRunning == true, let status = try? await asker(node).status()
-        else { return nil }
+        // The timeout is short, because a paused node does not answer.
+        let asker = try processes.client([number(node)], followsLeader: false, timeout: .milliseconds(200))
+        guard processes.isRunning(number(node)), let status = try? await asker.status() else { return nil }
         var found = ScenarioStatus(
             role: status.role, term: status.term, leader: status.leader?.id, commitIndex: status.commitIndex,
             appliedIndex: status.appliedIndex, lastIndex: status.lastIndex, purgedIndex: status.purgedIndex)
@@ -109,38 +85,13 @@ final class ProcessScenarioCluster: ScenarioCluster {
         return found
     }
 
-    private func asker(_ node: NodeID) throws -> RaftClient {
-        if let known = askers[node] { return known }
-        let made = try processes.client([number(node)], followsLeader: false, timeout: .milliseconds(200))
-        askers[node] = made
-        return made
-    }
-
-    private func reader(_ node: NodeID) throws -> RaftClient {
-        if let known = readers[node] { return known }
-        let made = try processes.client([number(node)], followsLeader: false, timeout: .seconds(2))
-        readers[node] = made
-        return made
-    }
-
     func contents(of node: NodeID?) async throws -> [String: String] {
-        if let node { return try await reader(node).list("", consistency: .stale) }
-        return try await client(-2, at: nil).client.list("")
+        guard let node else { return try await client(-2, at: nil).client.list("") }
+        return try await processes.client([number(node)], followsLeader: false, timeout: .seconds(2))
+            .list("", consistency: .stale)
     }
 
-    /// Returns the leaders of each term, from the records of all nodes, running or not.
-    func leadersByTerm() async throws -> [Term: Set<NodeID>] {
-        var leaders: [Term: Set<NodeID>] = [:]
-        for id in everybody {
-            for line in processes.log(of: id).split(separator: "\n") where line.contains("raft.leader.elected") {
-                guard let record = try? JSONSerialization.jsonObject(with: Data(line.utf8)) as? [String: Any],
-                    let term = record["raft.term"] as? Int
-                else { throw ScenarioFailure(.level, "a record cannot be read: \(line)") }
-                leaders[Term(UInt64(term)), default: []].insert(NodeID(UInt64(id)))
-            }
-        }
-        return leaders
-    }
+    func leadersByTerm() async throws -> [Term: Set<NodeID>] { try processes.leadersByTerm() }
 
     // MARK: Clients
 
@@ -159,8 +110,7 @@ final class ProcessScenarioCluster: ScenarioCluster {
         let endpoints = node.map { [number($0)] } ?? everybody
         let made = ScenarioClient(
             process: process, node: node,
-            client: RaftClient(
-                endpoints: try endpoints.map { try RaftAddress(processes.clientAddress($0)) }, options: options),
+            client: try processes.client(endpoints, options: options),
             history: history, time: time, consistency: node == nil ? .linearizable : readerConsistency)
         clients[process] = made
         return made

@@ -1,4 +1,5 @@
 import RaftPlatform
+import RaftProcesses
 
 /// The runner of single benchmarks.
 struct BenchRunner: Sendable {
@@ -47,12 +48,9 @@ struct BenchRunner: Sendable {
         try scenario.validate()
         let directory = try WorkDirectory.make(within: data, isUsed: true)
         defer { directory.remove() }
-        var run = ScenarioRun(
-            scenario: scenario,
-            cluster: try ProcessCluster.start(
-                scenario.cluster, binaries: binaries, settings: scenario.settings, in: directory))
-        defer { run.cluster.stop() }
-        let values = try await run.measure()
+        let values = try await ProcessCluster.running(
+            scenario.cluster, binaries: binaries, settings: scenario.settings, in: directory
+        ) { try await ScenarioRun(scenario: scenario, cluster: $0).measure() }
         return RepeatedResult(workload: scenario.workload, values: Spread(values), unit: scenario.unit)
     }
 }

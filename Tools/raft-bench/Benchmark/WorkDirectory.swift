@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import RaftProcesses
 
 /// The directory for the files of a benchmark.
 struct WorkDirectory: Sendable {

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import RaftProcesses
 
 /// Functions that read the resource usage of processes from `/proc`.
 enum ProcessUsage {
@@ -21,11 +22,7 @@ enum ProcessUsage {
 
     /// Returns the resident memory of a process, or nil if it has ended.
     static func residentBytes(of process: pid_t = getpid()) -> UInt64? {
-        guard let text = contents("/proc/\(process)/status"),
-            let line = text.split(separator: "\n").first(where: { $0.hasPrefix("VmRSS:") }),
-            let kilobytes = line.split(separator: " ").compactMap({ UInt64($0) }).first
-        else { return nil }
-        return kilobytes << 10
+        ChildProcess.memory("VmRSS", of: process).map { UInt64($0) }
     }
 
     /// Returns the number of flushes that the device of `directory` has completed since the system started.

@@ -2,6 +2,7 @@ import NIOCore
 import NIOPosix
 import RaftClient
 import RaftCore
+import RaftProcesses
 
 /// A benchmark of a cluster of processes. The clients use the leader's client socket.
 struct ProcessLevel: Sendable {
@@ -9,10 +10,14 @@ struct ProcessLevel: Sendable {
     let binaries: String?
 
     func run(in directory: WorkDirectory) async throws -> Measurement {
-        let cluster = try ProcessCluster.start(parameters, binaries: binaries, in: directory)
-        defer { cluster.stop() }
-        let leader = try await cluster.leader()
-        let address = try RaftAddress(leader.clientAddress)
+        try await ProcessCluster.running(parameters, binaries: binaries, in: directory) {
+            try await measure($0, in: directory)
+        }
+    }
+
+    private func measure(_ cluster: ProcessCluster, in directory: WorkDirectory) async throws -> Measurement {
+        let leader = try await cluster.settledLeader()
+        let address = try RaftAddress(cluster.clientAddress(leader))
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let failures = Failures()
         let histogram = LatencyHistogram()
@@ -27,7 +32,8 @@ struct ProcessLevel: Sendable {
             connections, parameters: parameters, schedule: schedule, histogram: histogram, failures: failures,
             on: eventLoop)
         let usage = try await Usage.measure(
-            schedule, directory: directory, children: cluster.nodes.map(\.process), memoryOf: leader.process)
+            schedule, directory: directory, children: try cluster.ids.map { try cluster.process($0).id },
+            memoryOf: try cluster.process(leader).id)
         try await load
         try await LoadGenerator.close(connections, on: eventLoop)
         return Measurement(

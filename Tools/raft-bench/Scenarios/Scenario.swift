@@ -50,11 +50,13 @@ struct Scenario: Sendable {
         try require((0...1_000_000_000).contains(entries), "--entries must be between 0 and 1000000000")
     }
 
-    /// The lines for the settings file of each node. With a snapshot, nodes take no others, and keep no entries before
-    /// it.
-    var settings: String {
-        kind == .failover
-            ? "" : "raft: { snapshotEntries: 0, snapshotBytes: 0, snapshotRetained: 0, snapshotPinned: 0 }"
+    /// The settings of each node. With a snapshot, nodes take no others, and keep no entries before it.
+    var settings: [String: String] {
+        if kind == .failover { return [:] }
+        return [
+            "raft.snapshotEntries": "0", "raft.snapshotBytes": "0", "raft.snapshotRetained": "0",
+            "raft.snapshotPinned": "0",
+        ]
     }
 
     /// The name of the scenario in results.

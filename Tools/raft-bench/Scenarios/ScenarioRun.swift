@@ -4,14 +4,15 @@ import RaftCore
 import RaftKeyValue
 import RaftMembership
 import RaftPlatform
+import RaftProcesses
 
 /// A run of a scenario on a cluster that was started for it.
 struct ScenarioRun: Sendable {
     let scenario: Scenario
-    private(set) var cluster: ProcessCluster
+    let cluster: ProcessCluster
 
     /// Returns the value of each repetition, in the unit of the scenario.
-    mutating func measure() async throws -> [Double] {
+    func measure() async throws -> [Double] {
         switch scenario.kind {
         case .failover: try await failover()
         case .restart: try await restart()
@@ -19,26 +20,26 @@ struct ScenarioRun: Sendable {
         }
     }
 
-    private mutating func failover() async throws -> [Double] {
+    private func failover() async throws -> [Double] {
         var times: [Double] = []
         for _ in 0..<scenario.repetitions {
-            let leader = try await cluster.leader()
-            let client = try Self.client(of: cluster.nodes, followsLeader: true)
+            let leader = try await cluster.settledLeader()
+            let client = try self.client(of: cluster.ids, followsLeader: true)
             // With this write the client finds the leader.
             try await write(with: client)
             let start = MonotonicClock.nanoseconds()
-            cluster.crash(leader)
+            cluster.kill(leader)
             try await write(with: client)
             times.append(Self.milliseconds(since: start))
             await client.close()
-            _ = try cluster.restart(leader)
+            try cluster.start(leader)
         }
         return times
     }
 
-    private mutating func restart() async throws -> [Double] {
-        let leader = try await cluster.leader()
-        var node = cluster.nodes.first { $0.id != leader.id } ?? leader
+    private func restart() async throws -> [Double] {
+        let leader = try await cluster.settledLeader()
+        let node = cluster.ids.first { $0 != leader } ?? leader
         try await fill(through: leader, writes: scenario.keys)
         try await waitUntilApplied(try await lastIndex(of: leader), on: node)
         _ = try await takeSnapshot(on: node)
@@ -47,30 +48,30 @@ struct ScenarioRun: Sendable {
         try await waitUntilApplied(last, on: node)
         var times: [Double] = []
         for _ in 0..<scenario.repetitions {
-            cluster.crash(node)
+            cluster.kill(node)
             let start = MonotonicClock.nanoseconds()
-            node = try cluster.restart(node)
+            try cluster.start(node)
             try await waitUntilApplied(last, on: node)
             times.append(Self.milliseconds(since: start))
         }
         return times
     }
 
-    private mutating func catchUp() async throws -> [Double] {
+    private func catchUp() async throws -> [Double] {
         var rates: [Double] = []
         for _ in 0..<scenario.repetitions {
-            let leader = try await cluster.leader()
-            let stopped = cluster.nodes.first { $0.id != leader.id } ?? leader
-            cluster.crash(stopped)
+            let leader = try await cluster.settledLeader()
+            let follower = cluster.ids.first { $0 != leader } ?? leader
+            cluster.kill(follower)
             try await fill(through: leader, writes: scenario.keys)
             // The other nodes take a snapshot too, so that their logs do not grow with each repetition.
-            for node in cluster.nodes where node.id != leader.id { _ = try await takeSnapshot(on: node) }
+            for node in cluster.ids where node != leader && node != follower { _ = try await takeSnapshot(on: node) }
             let snapshot = try await takeSnapshot(on: leader)
-            let follower = try cluster.restart(stopped)
+            try cluster.start(follower)
             // Measure from the first bytes on, because the start of the process does not count.
             var received: UInt64 = 0
             try await wait(for: leader) { status in
-                guard let peer = status.peers.first(where: { $0.id == NodeID(follower.id) }) else { return false }
+                guard let peer = status.peers.first(where: { $0.id == NodeID(UInt64(follower)) }) else { return false }
                 received = peer.snapshot?.acknowledgedBytes ?? 0
                 return received > 0 || peer.matchIndex >= snapshot.last.index
             }
@@ -89,10 +90,10 @@ struct ScenarioRun: Sendable {
     // MARK: Steps
 
     /// Writes to the keys in turn, with many clients.
-    private func fill(through leader: NodeProcess, writes: Int) async throws {
+    private func fill(through leader: Int, writes: Int) async throws {
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let connections = try await LoadGenerator.connect(
-            to: try RaftAddress(leader.clientAddress), count: 4, on: eventLoop)
+            to: try RaftAddress(cluster.clientAddress(leader)), count: 4, on: eventLoop)
         try await LoadGenerator.fill(
             connections, scenario.cluster, keys: scenario.keys, writes: writes, on: eventLoop)
         try await LoadGenerator.close(connections, on: eventLoop)
@@ -116,49 +117,37 @@ struct ScenarioRun: Sendable {
     }
 
     /// Takes a snapshot on a node, and removes the entries before it from the node's log.
-    private func takeSnapshot(on node: NodeProcess) async throws -> SnapshotID {
-        let client = try Self.client(of: [node], followsLeader: false, timeout: .seconds(600))
-        let snapshot = try await client.snapshot(compacting: true).snapshot
-        await client.close()
-        return snapshot
+    private func takeSnapshot(on node: Int) async throws -> SnapshotID {
+        try await client(of: [node], followsLeader: false, timeout: .seconds(600)).snapshot(compacting: true).snapshot
     }
 
-    private func lastIndex(of node: NodeProcess) async throws -> LogIndex {
-        let client = try Self.client(of: [node], followsLeader: false)
-        let index = try await client.status().lastIndex
-        await client.close()
-        return index
+    private func lastIndex(of node: Int) async throws -> LogIndex {
+        try await cluster.wait(for: node).lastIndex
     }
 
-    private func waitUntilApplied(_ index: LogIndex, on node: NodeProcess) async throws {
+    private func waitUntilApplied(_ index: LogIndex, on node: Int) async throws {
         try await wait(for: node) { $0.appliedIndex >= index }
     }
 
     /// Asks a node for its status each millisecond until `condition` is true, for at most ten minutes.
-    private func wait(for node: NodeProcess, until condition: (RaftStatus) -> Bool) async throws {
-        let client = try Self.client(of: [node], followsLeader: false)
-        let deadline = ContinuousClock.now + .seconds(600)
-        while ContinuousClock.now < deadline {
-            if let line = node.lastLineIfEnded { throw BenchError("node \(node.id) has ended: \(line)") }
-            if let status = try? await client.status(), condition(status) {
-                await client.close()
-                return
-            }
-            try await Task.sleep(for: .milliseconds(1))
+    private func wait(for node: Int, until condition: (RaftStatus) -> Bool) async throws {
+        let client = try self.client(of: [node], followsLeader: false)
+        try await poll("node \(node) is ready", within: .seconds(600), pause: .milliseconds(1)) {
+            try cluster.requireRunning(node)
+            return (try? await client.status()).flatMap { condition($0) ? $0 : nil }
         }
-        throw BenchError("node \(node.id) was not ready within 10 minutes")
     }
 
     /// Returns a client that tries again after a millisecond, so that its pauses hardly count.
-    private static func client(
-        of nodes: [NodeProcess], followsLeader: Bool, timeout: Duration = .seconds(1)
+    private func client(
+        of nodes: [Int], followsLeader: Bool, timeout: Duration = .seconds(1)
     ) throws -> RaftClient {
         var options = RaftClientOptions()
         options.timeout = timeout
         options.followsLeader = followsLeader
         options.pause = .milliseconds(1)
         options.maximumPause = .milliseconds(1)
-        return RaftClient(endpoints: try nodes.map { try RaftAddress($0.clientAddress) }, options: options)
+        return try cluster.client(nodes, options: options)
     }
 
     private static func milliseconds(since start: UInt64) -> Double {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import RaftProcesses
 
 /// A protocol of raftd that can be attacked.
 enum FuzzedProtocol: String, CaseIterable, ExpressibleByArgument {
@@ -49,43 +49,28 @@ struct FuzzCommand: AsyncParsableCommand {
     func run() async throws {
         let seed = seed ?? UInt64(UInt32.random(in: 0 ... .max))
         let protocols = attackedProtocol.map { [$0] } ?? FuzzedProtocol.allCases
-        let program = try FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
-        let binaries = URL(fileURLWithPath: binaries ?? "\(program)/..").standardizedFileURL
+        let program = try ChildProcess.path(of: "raftd", in: binaries)
+        try Cleanup.shared.watchSignals()
         for attackedProtocol in protocols {
             let share = Duration.seconds(seconds) / protocols.count
-            let cluster = try FuzzedCluster(binaries: binaries)
-            let signals = endOnSignals(cluster)
-            defer { for signal in signals { signal.cancel() } }
+            let cluster = try ProcessCluster(program: program)
             do {
+                try cluster.startForFuzzing()
                 let report = try await FuzzRun(
                     attackedProtocol: attackedProtocol, cluster: cluster, duration: share, seed: seed
                 ).run()
-                cluster.stop()
-                try? FileManager.default.removeItem(at: cluster.folder)
+                cluster.killAll()
+                cluster.removeFiles()
                 print("\(attackedProtocol), seed \(seed): \(report)")
             } catch {
-                cluster.stop()
-                print("FAILED \(attackedProtocol): \(error)\nthe nodes' logs and data: \(cluster.folder.path)")
+                cluster.killAll()
+                print("FAILED \(attackedProtocol): \(error)\nthe nodes' logs and data: \(cluster.directory)")
                 print(
                     "replay: raft-check fuzz --protocol \(attackedProtocol) --seconds \(share.components.seconds) "
                         + "--seed \(seed)"
                 )
                 throw ExitCode(1)
             }
-        }
-    }
-
-    /// Stops the nodes if this program is ended by a signal.
-    private func endOnSignals(_ cluster: FuzzedCluster) -> [any DispatchSourceSignal] {
-        [SIGINT, SIGTERM, SIGHUP].map { number in
-            signal(number, SIG_IGN)
-            let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
-            source.setEventHandler {
-                cluster.stop()
-                _exit(128 + number)
-            }
-            source.resume()
-            return source
         }
     }
 }

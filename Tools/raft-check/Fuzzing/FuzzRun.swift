@@ -1,6 +1,7 @@
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftProcesses
 
 /// The reason why the cluster failed under attack, in one line.
 struct FuzzFailure: Error, CustomStringConvertible {
@@ -16,7 +17,7 @@ struct FuzzRun {
     private static let spareDescriptors = 64
 
     let attackedProtocol: FuzzedProtocol
-    let cluster: FuzzedCluster
+    let cluster: ProcessCluster
     let duration: Duration
     let seed: UInt64
 
@@ -30,15 +31,13 @@ struct FuzzRun {
     ///
     /// - Throws: `FuzzFailure` if the cluster failed.
     func run() async throws -> String {
-        let client = try cluster.client()
+        let client = try cluster.client(timeout: .seconds(5))
         let verifier = VerifyingClient(client: client)
         // This waits until the cluster is formed.
         let first = try await verifier.run(until: .now + .seconds(1))
         var targets: [(node: RaftStatus, path: String)] = []
-        for id in FuzzedCluster.ids {
-            let own = try cluster.client([id])
-            targets.append((try await own.status(), cluster.socket(of: id, attackedProtocol)))
-            await own.close()
+        for id in cluster.ids {
+            targets.append((try await cluster.wait(for: id), cluster.socket(of: id, attackedProtocol)))
         }
         let term = try await client.status().term
         let before = try cluster.usage()
@@ -77,7 +76,7 @@ struct FuzzRun {
 
     /// Watches the processes until `end`, and returns the largest growth of a node's memory.
     private func watch(
-        until end: ContinuousClock.Instant, comparedTo before: [FuzzedCluster.Usage]
+        until end: ContinuousClock.Instant, comparedTo before: [ProcessCluster.Usage]
     ) async throws -> Int {
         var growth = 0
         while ContinuousClock.now < end {
@@ -97,7 +96,7 @@ struct FuzzRun {
     }
 
     /// Waits until the nodes have closed the connections of the attack. Throws if they do not.
-    private func waitForDescriptors(_ before: [FuzzedCluster.Usage]) async throws {
+    private func waitForDescriptors(_ before: [ProcessCluster.Usage]) async throws {
         let end = ContinuousClock.now + .seconds(20)
         while true {
             let more = zip(try cluster.usage(), before).map { $0.descriptors - $1.descriptors }.max() ?? 0

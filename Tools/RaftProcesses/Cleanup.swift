@@ -1,14 +1,13 @@
 import Foundation
-import Glibc
 import RaftPlatform
 import Synchronization
 
 /// The processes and temporary directories of this program, which are removed when it ends, also by a signal.
-final class Cleanup: Sendable {
-    static let shared = Cleanup()
+package final class Cleanup: Sendable {
+    package static let shared = Cleanup()
 
     private struct State {
-        var children: Set<pid_t> = []
+        var children: [ChildProcess] = []
         var directories: Set<String> = []
         var watcher: WorkerThread?
     }
@@ -20,11 +19,11 @@ final class Cleanup: Sendable {
     /// A signal handler may call very few functions, so it writes the signal's number to a pipe, from which a thread
     /// reads. `sigwait` does not work here, because the main thread of an asynchronous program does not keep signals
     /// blocked.
-    func watchSignals() throws(BenchError) {
+    package func watchSignals() throws(ProcessError) {
         // Without this, writing to a closed connection would end the program.
         signal(SIGPIPE, SIG_IGN)
         var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else { throw BenchError("cannot create a pipe: \(String(cString: strerror(errno)))") }
+        guard pipe(&ends) == 0 else { throw ProcessError("cannot create a pipe: \(String(cString: strerror(errno)))") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         signalPipe.store(ends[1], ordering: .sequentiallyConsistent)
         let watcher = WorkerThread(name: "signals")
@@ -43,16 +42,14 @@ final class Cleanup: Sendable {
         }
     }
 
-    func add(child: pid_t) { state.withLock { _ = $0.children.insert(child) } }
-    func remove(child: pid_t) { state.withLock { _ = $0.children.remove(child) } }
-    func add(directory: String) { state.withLock { _ = $0.directories.insert(directory) } }
-    func remove(directory: String) { state.withLock { _ = $0.directories.remove(directory) } }
+    func add(_ child: ChildProcess) { state.withLock { $0.children = $0.children.filter(\.isRunning) + [child] } }
+    package func add(directory: String) { state.withLock { _ = $0.directories.insert(directory) } }
+    package func remove(directory: String) { state.withLock { _ = $0.directories.remove(directory) } }
 
     /// Kills the children, waits for them, and removes the directories.
-    func run() {
+    package func run() {
         state.withLock { state in
-            for child in state.children { kill(child, SIGKILL) }
-            for child in state.children { waitpid(child, nil, 0) }
+            for child in state.children { child.kill() }
             for directory in state.directories { try? FileManager.default.removeItem(atPath: directory) }
             state.children = []
             state.directories = []
