@@ -112,7 +112,7 @@
                 let error = await #expect(throws: RaftError.self) { try await client.propose(Self.command) }
                 #expect(error?.message.contains("needs the role write") == true, "\(error as Any)")
             }
-            #expect(try await client.metrics().contains("\nraft_certificate_expiry_days "))
+            #expect(try await client.metrics().contains("\nraft_certificate_expiry_seconds "))
             await client.close()
             await node.shutdown()
         }

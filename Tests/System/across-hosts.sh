@@ -102,8 +102,8 @@ status_is() { [[ $(host "$1" systemctl show --value --property StatusText "raftd
 is_up_to_date() { status_is "$1" "*up to date"; }
 all_are_up_to_date() { is_up_to_date 1 && is_up_to_date 2 && is_up_to_date 3; }
 # The days until the certificate of a node expires.
-days_left() { patience=5s ask "$1" metrics 2>/dev/null | sed -nE 's/^raft_certificate_expiry_days(\{.*\})? ([0-9]+).*/\2/p' | grep .; }
-is_renewed() { local days; days=$(days_left "$1") && [ "$days" -ge 80 ]; }
+seconds_left() { patience=5s ask "$1" metrics 2>/dev/null | sed -nE 's/^raft_certificate_expiry_seconds(\{.*\})? ([0-9]+).*/\2/p' | grep .; }
+is_renewed() { local left; left=$(seconds_left "$1") && [ "$left" -ge $((80 * 86400)) ]; }
 # The connections between members, one per line.
 connections() {
     local id

@@ -28,7 +28,7 @@ final class NodeMetrics: Sendable {
                 clients.add(to: &report)
                 if let dropped = tracer.droppedRecords { report.add(.traceRecordsDropped, UInt64(max(0, dropped))) }
                 if let certificates {
-                    report.add(.certificateExpiry, .real(certificates.timeToExpiry / .seconds(86_400)))
+                    report.add(.certificateExpiry, .real(certificates.timeToExpiry / .seconds(1)))
                 }
                 return report
             })

@@ -21,7 +21,7 @@ extension Metric {
         "raft_trace_records_dropped_total", .counter, in: "records", from: .node,
         meaning: "Trace records that the sink has dropped, if it counts them")
     package static let certificateExpiry = Metric(
-        "raft_certificate_expiry_days", .gauge, in: "days", from: .node,
-        meaning: "Days until the node's certificate or an authority in use expires, negative afterwards; missing "
+        "raft_certificate_expiry_seconds", .gauge, in: "seconds", from: .node,
+        meaning: "Time until the node's certificate or an authority in use expires, negative afterwards; missing "
             + "without TLS")
 }
