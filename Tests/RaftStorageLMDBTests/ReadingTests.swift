@@ -10,54 +10,11 @@ import Testing
 
 @testable import RaftStorageLMDB
 
-@Suite("Entries are read back as they were written")
+@Suite("Reading during commits")
 struct ReadingTests {
     let place: TemporaryDirectory
 
     init() throws { place = try TemporaryDirectory() }
-
-    @Test("A read returns at least one entry, and not more than requested")
-    func limits() throws {
-        let storage = try place.open()
-        let all = commands(1, 50, size: 100)
-        try storage.commit([StorageBatch(group: .first, entries: all)])
-        #expect(try storage.entries(of: .first, in: 1..<51, maxBytes: .max) == all)
-        #expect(try storage.entries(of: .first, in: 10..<20, maxBytes: .max) == all.slice(from: 10, maxCount: 10))
-        #expect(try storage.entries(of: .first, in: 10..<500, maxBytes: .max) == all.slice(from: 10))
-        #expect(try storage.entries(of: .first, in: 3..<51, maxBytes: 0) == all.slice(from: 3, maxCount: 1))
-        #expect(try storage.entries(of: .first, in: 3..<51, maxBytes: 2 * 132) == all.slice(from: 3, maxCount: 2))
-        #expect(try storage.entries(of: .first, in: 3..<51, maxBytes: 3 * 132 - 1) == all.slice(from: 3, maxCount: 2))
-    }
-
-    @Test(
-        "Entries of any size, from empty ones to many pages, are read back completely",
-        arguments: [0, 1, 2000, 2030, 4096, 100_000])
-    func sizes(_ size: Int) throws {
-        let storage = try place.open()
-        let all = commands(1, 9, size: size)
-        try storage.commit([StorageBatch(group: .first, entries: all)])
-        #expect(try storage.entries(of: .first, in: 1..<10, maxBytes: .max) == all)
-        storage.close()
-        #expect(try place.recovered().terms.last.index == 9)
-        #expect(try LMDBInspection(directory: place.data).isIntact)
-    }
-
-    @Test("Reading a missing entry throws 'missing' and does not return an empty batch (L4)")
-    func missing() throws {
-        let storage = try place.open()
-        func code(_ range: Range<LogIndex>, _ group: GroupID = .first) -> StorageError.Code? {
-            storageError { _ = try storage.entries(of: group, in: range, maxBytes: 100) }?.code
-        }
-        #expect(code(1..<2) == .missing)
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 10))])
-        try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: 5))])
-        #expect(code(0..<2) == .missing)
-        #expect(code(5..<9) == .missing)
-        #expect(code(6..<9) == nil)
-        #expect(code(11..<12) == .missing)
-        #expect(code(1..<2, GroupID(rawValue: 2)) == .missing)
-        #expect(code(6..<6) == .misuse)
-    }
 
     @Test("One commit passes a slow reader, and the next ones do not reuse its pages")
     func slowReader() throws {

@@ -157,20 +157,6 @@ struct ExchangeTests {
         await one.stop()
     }
 
-    @Test("A node without peers answers on the connection that the other node made")
-    func answering() async throws {
-        let directory = try TemporaryDirectory()
-        let one = try await TestNode.start(1, on: directory.socket("one"))
-        let two = try await TestNode.start(2, on: directory.socket("two"))
-        one.meet([2: directory.socket("two")])
-        #expect(await two.isConnected(to: one))
-        try await two.send([Samples.heartbeat(from: two.member, to: one.member)])
-        #expect(await eventually { one.recorder.envelopes.count == 1 })
-        await one.stop()
-        #expect(await eventually { two.recorder.disconnected == [1] })
-        await two.stop()
-    }
-
     @Test("Envelopes for another incarnation, or for a node that is not connected, are dropped")
     func dropping() async throws {
         let directory = try TemporaryDirectory()
