@@ -13,10 +13,10 @@ struct ArticleTests {
         let report = try simulation.run()  // or throws `SimulationFailure`: property, what was seen, the seed
         #expect(report.completedOperations >= 100)
 
-        let onJournals = try Simulation(
+        let onLogFiles = try Simulation(
             plan, workload: RegisterWorkload(keys: 2), requirements: .short,
-            storage: { _, files in try Journal(on: files) })
-        #expect(try onJournals.run().completedOperations >= 100)
+            storage: { _, files in try LogFile(on: files) })
+        #expect(try onLogFiles.run().completedOperations >= 100)
 
         let scenario = Scenario("Lose two followers, one after the other") { run in
             for follower in run.others(than: try await run.leader()).prefix(2) {
@@ -34,7 +34,7 @@ struct ArticleTests {
         try cluster.pass(.seconds(60))
 
         let folder = "Tests/RaftSimulationTests/Simulation"
-        let sources = try [Article("\(folder)/ArticleTests.swift"), Article("\(folder)/Journal.swift")]
+        let sources = try [Article("\(folder)/ArticleTests.swift"), Article("\(folder)/LogFile.swift")]
         let examples =
             try Article("Sources/RaftSimulation/Documentation.docc/Simulating.md").examples
             + Article("Tools/RaftProof/Documentation.docc/Scenarios.md").examples

@@ -4,30 +4,30 @@ import RaftMemory
 import RaftSimulation
 import Synchronization
 
-/// A storage that keeps a journal: a record for each commit, at the end of one file. The article shows it.
-final class Journal: LogStorage {
+/// A storage that keeps a log file: a record for each commit, at the end of one file. The article shows it.
+final class LogFile: LogStorage {
     private let files: SimulatedFiles
     private let memory = MemoryStorage()
     private let end: Mutex<Int>
 
     init(on files: SimulatedFiles) throws {
         self.files = files
-        let bytes = files.read("journal")
+        let bytes = files.read("log")
         var end = 0
         // The first record that is not whole, or has another checksum, was cut off by the end of a process.
-        while let record = JournalRecord(in: bytes, at: end) {
+        while let record = LogFileRecord(in: bytes, at: end) {
             try memory.commit(record.batches)
             end += record.bytes.count
         }
-        try files.truncate("journal", to: end)
+        try files.truncate("log", to: end)
         self.end = Mutex(end)
     }
 
     func commit(_ batches: [StorageBatch]) throws {
         try end.withLock { end in
-            let record = JournalRecord(batches)
-            try files.write(record.bytes, to: "journal", at: end)
-            try files.sync("journal")
+            let record = LogFileRecord(batches)
+            try files.write(record.bytes, to: "log", at: end)
+            try files.sync("log")
             try memory.commit(batches)
             end += record.bytes.count
         }

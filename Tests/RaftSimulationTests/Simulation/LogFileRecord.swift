@@ -1,7 +1,7 @@
 import RaftCore
 
-/// A record of the journal: the length and the checksum of the encoded batches, and then these.
-struct JournalRecord {
+/// A record of the log file: the length and the checksum of the encoded batches, and then these.
+struct LogFileRecord {
     var batches: [StorageBatch]
     var bytes: [UInt8]
 
@@ -12,11 +12,11 @@ struct JournalRecord {
     }
 
     /// Reads the record at `place`; nil if it is not whole.
-    init?(in journal: [UInt8], at place: Int) {
-        guard place + 16 <= journal.count else { return nil }
-        let length = journal.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: place, as: UInt64.self) }
-        guard length <= journal.count - place - 16 else { return nil }
-        bytes = Array(journal[place..<place + 16 + Int(length)])
+    init?(in file: [UInt8], at place: Int) {
+        guard place + 16 <= file.count else { return nil }
+        let length = file.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: place, as: UInt64.self) }
+        guard length <= file.count - place - 16 else { return nil }
+        bytes = Array(file[place..<place + 16 + Int(length)])
         let body = Array(bytes[16...])
         guard bytes.starts(with: Self.header(of: body)),
             let batches = try? body.withUnsafeBytes({ try [StorageBatch](decoding: $0) })
