@@ -2,7 +2,7 @@ public import RaftCore
 public import RaftMembership
 import Synchronization
 
-/// A replicated machine in the test process, for tests of gateways and other services.
+/// A replicated state machine in the test process, for tests of gateways and other services.
 ///
 /// It applies every command at once, like a healthy cluster. Set ``failure`` to see how a service handles errors. A
 /// durable state machine continues where its database is, and `makeDurable` is called after each batch of commands.
@@ -84,7 +84,7 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
     /// Called before each result is returned.
     private let delay: @Sendable () async -> Void
 
-    /// Creates a cluster whose machine has this state.
+    /// Creates a cluster whose state machine has this state.
     public convenience init(_ machine: Machine) { self.init(machine) {} }
 
     init(_ machine: Machine, delay: @escaping @Sendable () async -> Void) {
@@ -92,7 +92,7 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
         self.delay = delay
     }
 
-    /// The present state of the machine.
+    /// The present state of the state machine.
     public var machine: Machine { state.withLock { $0.machine } }
 
     /// The error of every call from now on. Nil, the default, for none.

@@ -27,7 +27,7 @@ struct ResultTests {
                 """)
     }
 
-    @Test("Only a load without a rate is compared with the limit of the machine")
+    @Test("Only a load without a rate is compared with the limit of the host")
     func limit() {
         let limit = Limit(operationsPerSecond: 2000, parts: [Limit.Part(name: "cycle_us", value: .integer(1))])
         #expect(RepeatedResult("writes", runs: [run(operations: 2000, limit: limit)]).load?.ratio == 0.5)

@@ -131,7 +131,7 @@ struct MembershipCallsTests {
         await cluster.stopAll()
     }
 
-    @Test("Leadership is transferred to the requested node and back, and a leader steps down on request (T1)")
+    @Test("Leadership is handed over to the requested node and back, and a leader steps down on request (T1)")
     func transfer() async throws {
         let cluster = Cluster()
         try await cluster.form([1, 2, 3])

@@ -197,7 +197,7 @@ struct CompactionTests {
         ]
         let report = await Self.suite().check(only: properties.map(\.name))
         try report.requireConformance()
-        #expect(report.notAsked.isEmpty)
+        #expect(report.skipped.isEmpty)
     }
 
     #if TestBuild

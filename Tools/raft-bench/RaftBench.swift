@@ -7,7 +7,7 @@ import RaftProcesses
 struct RaftBench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "raft-bench",
-        abstract: "Measures the throughput and latency of a cluster on this machine.",
+        abstract: "Measures the throughput and latency of a cluster on this host.",
         discussion:
             "Each client sends one operation at a time. Before the measurement there is a warm-up of one fifth of "
             + "its duration. Exit codes: 0 done, 1 failed, 64 usage.")
@@ -115,7 +115,7 @@ struct RaftBench: AsyncParsableCommand {
     var traceTable = false
     @Flag(help: "Measures the time that an event takes in the flight recorder.")
     var recorder = false
-    @Flag(inversion: .prefixedNo, help: "Also measures the throughput that this machine could reach at most.")
+    @Flag(inversion: .prefixedNo, help: "Also measures the maximum throughput of this host.")
     var limit = true
 
     /// Runs the command in a task while the main thread waits.

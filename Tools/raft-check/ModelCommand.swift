@@ -59,7 +59,7 @@ struct ModelCommand: ParsableCommand {
     @Option(help: "The maximum number of membership changes. The root defines which ones are possible.")
     var changes: UInt8 = 0
 
-    @Option(help: "The maximum number of leadership transfers.")
+    @Option(help: "The maximum number of handovers.")
     var transfers: UInt8 = 0
 
     @Option(help: "The maximum number of snapshots. After a snapshot the node compacts its log.")

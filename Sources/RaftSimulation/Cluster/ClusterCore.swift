@@ -28,7 +28,7 @@ final class ClusterCore: @unchecked Sendable {
     var confusedNode: ConfusedNode?
     /// Administrative calls, and whether they have ended.
     var administration: [AdministrationCall] = []
-    /// Starts a process of the simulated machine. Throws the error with which a real process would end.
+    /// Starts a process of the simulated state machine. Throws the error with which a real process would end.
     var launch: (SimulatedProcess) throws -> Void = { _ in }
     /// Called for each process that has ended.
     var ended: (SimulatedProcess) -> Void = { _ in }

@@ -21,14 +21,14 @@ public struct ClusterOptions: Sendable {
     /// The time from the submission of a write until it is durable.
     public var diskDelay: ClosedRange<UInt64> = 50_000...3_000_000
     public var applyDelay: ClosedRange<UInt64> = 10_000...500_000
-    /// Whether the machine runs on the driver's own queue.
+    /// Whether the state machine runs on the driver's own queue.
     public var appliesInline = false
     /// The maximum error of a node's clock rate, at most 100 thousandths.
     public var clockDrift: UInt64 = 0
     public var raft = RaftOptions()
     /// The election priorities of the first nodes. The others have the one in `raft`.
     package var priorities: [Int] = []
-    /// A new release of the machine during the run; nil if there is none.
+    /// A new release of the state machine during the run; nil if there is none.
     var upgrade: SimulatedUpgrade?
 
     public init() {}

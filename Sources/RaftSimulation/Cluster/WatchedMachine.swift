@@ -1,14 +1,14 @@
 import RaftCore
 import RaftMembership
 
-/// An observer of every command that reaches a machine.
+/// An observer of every command that reaches a state machine.
 protocol MachineWatcher: AnyObject {
-    /// Called when the machine reaches an entry. If it applies a command there, `willApply` follows.
+    /// Called when the state machine reaches an entry. If it applies a command there, `willApply` follows.
     func advanced(to entry: EntryPosition)
     /// Called before a command is applied.
-    /// - Throws: the error with which the machine is to fail.
+    /// - Throws: the error with which the state machine is to fail.
     func willApply(_ bytes: [UInt8], at index: LogIndex) throws
-    /// Called with the output of the command at `index`; nil if the machine's outputs have no codec.
+    /// Called with the output of the command at `index`; nil if the state machine's outputs have no codec.
     func applied(at index: LogIndex, _ output: () -> [UInt8]?)
     func restored(to index: LogIndex)
 }
@@ -18,7 +18,7 @@ struct WatchedCommand<Command: Sendable>: Sendable {
     var command: Command
 }
 
-/// The user's machine with an observer.
+/// The user's state machine with an observer.
 struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
     var machine: Machine
     let release: MachineRelease

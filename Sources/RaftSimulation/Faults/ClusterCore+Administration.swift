@@ -9,7 +9,7 @@ struct AdministrationCall {
     var hasEnded = false
 }
 
-// Administrative calls during faults: membership changes and leadership transfers.
+// Administrative calls during faults: membership changes and handovers.
 extension ClusterCore {
     func administrate(_ fault: PlannedFault, _ leader: SimulatedNode) {
         // Sometimes the call goes to a node that does not lead. It must answer so.
@@ -84,7 +84,7 @@ extension ClusterCore {
         on process: SimulatedProcess, driver: Driver, to target: NodeID?, givesUp: Bool,
         ended: @escaping @Sendable (Result<NodeID, RaftError>) -> Void = { _ in }
     ) {
-        let number = begin(process, "a transfer of leadership")
+        let number = begin(process, "a handover")
         let call = AdminCall.transfer(to: target, givesUp: givesUp) { [unowned self] result in
             guard end(number) else { return }
             switch result {

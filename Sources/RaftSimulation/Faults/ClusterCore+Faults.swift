@@ -27,7 +27,7 @@ extension ClusterCore {
         case .clockJump: jump(node, by: fault.span)
         case .clockDrift: node.clock.run(at: 900_000 + fault.salt % 200_001, from: world.now)
         case .machineFailure:
-            // Sometimes every machine fails.
+            // Sometimes every state machine fails.
             for node in fault.salt % 4 == 0 ? nodes : [node] {
                 breakMachine(of: node, isFatal: fault.salt & 4 == 0, for: fault.span)
             }
@@ -84,13 +84,13 @@ extension ClusterCore {
         node.disturbedAt = max(node.disturbedAt, world.now)
     }
 
-    // MARK: Machines
+    // MARK: State machines
 
-    /// Makes the machine fail or crash at its next command. Later an operator starts a corrected program.
+    /// Makes the state machine fail or crash at its next command. Later an operator starts a corrected program.
     private func breakMachine(of node: SimulatedNode, isFatal: Bool, for span: UInt64) {
         guard node.defect == nil, !isCalm else { return }
         node.defect = MachineDefect(isFatal: isFatal)
-        // A machine halts only after several crashes.
+        // A state machine halts only after several crashes.
         world.after((isFatal ? 15_000_000_000 : 5_000_000_000) + span) { [unowned self] in
             if correctMachine(of: node) { restart(node, after: 100_000_000) }
         }

@@ -11,7 +11,7 @@ public enum FaultKind: String, CaseIterable, Sendable {
     case slowDisk, hangingDisk, failingSync, fullDisk
     // Clocks.
     case clockJump, clockDrift
-    // The machine.
+    // The state machine.
     case machineFailure
     // Administrative calls, which are not faults.
     case changeMembership, transfer, stepDown, snapshot, compact

@@ -1,13 +1,14 @@
 import RaftCore
 import RaftTesting
 
-/// A new release of the machine, with which processes start from some moment on (rules C9, C10). It knows version 2,
-/// which about a quarter of all commands need.
+/// A new release of the state machine, with which processes start from some moment on (rules C9, C10). It knows version
+/// 2, which about a quarter of all commands need.
 struct SimulatedUpgrade: Sendable {
     /// The time from which on the new release is started, in simulated nanoseconds.
     var time: UInt64
 
-    /// Returns the release that starts at `now`: the machine's highest version, and the commands that it can decode.
+    /// Returns the release that starts at `now`: the state machine's highest version, and the commands that it can
+    /// decode.
     func release(at now: UInt64) -> MachineRelease {
         let known = now < time ? 1 : 2
         return MachineRelease(version: known) { command in

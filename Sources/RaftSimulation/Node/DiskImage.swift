@@ -43,7 +43,7 @@ package struct DiskImage: Sendable {
     mutating func write(_ batch: StorageBatch, history: TermRuns = TermRuns()) throws {
         if let index = batch.truncateAfter {
             guard index >= base.index else {
-                throw StorageError(.misuse, "the log cannot be cut after \(index), below its base \(base)")
+                throw StorageError(.misuse, "the log cannot be truncated after \(index), below its base \(base)")
             }
             while let last = batches.last, last.lastIndex > index {
                 batches.removeLast()

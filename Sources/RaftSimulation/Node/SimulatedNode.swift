@@ -35,7 +35,7 @@ final class SimulatedNode: @unchecked Sendable {
     var defect: MachineDefect?
     /// The number of the program that it runs. A corrected program has another one.
     var program: UInt64 = 1
-    /// Counts its crashes in the machine, over all runs (rule C12).
+    /// Counts its crashes in the state machine, over all runs (rule C12).
     var crashes = CrashCounter()
     /// The state after the previous step, for the properties.
     var seen = Observation()
@@ -62,15 +62,15 @@ final class SimulatedNode: @unchecked Sendable {
     var submissions: [Instant] = []
     /// Whether it may stop itself at present, because a sync of its disk fails.
     var mayStopItself = false
-    /// The last entry that its machine has applied or restored in this run.
+    /// The last entry that its state machine has applied or restored in this run.
     var applied = LogIndex.zero
-    /// The state that was last read from a snapshot and will soon replace the machine's.
+    /// The state that was last read from a snapshot and will soon replace the state machine's.
     var restored = LogIndex.zero
     /// The end of its log before the writes in progress, which may cut it.
     var held = LogIndex.zero
-    /// The position of its machine, including a restore in progress.
+    /// The position of its state machine, including a restore in progress.
     var reached: LogIndex {
-        // A witness has no machine.
+        // A witness has no state machine.
         if let engine = process?.driver?.engine, engine.isWitness { return engine.appliedIndex }
         return max(applied, restored)
     }
@@ -96,13 +96,13 @@ final class SimulatedNode: @unchecked Sendable {
     var member: Member? { process?.driver?.engine.member ?? disk.image.hardState?.member }
 }
 
-/// A defect of a program: its machine fails at one command, until a corrected program is started.
+/// A defect of a program: its state machine fails at one command, until a corrected program is started.
 struct MachineDefect: Sendable {
-    /// Whether the machine crashes there, and does not throw an error.
+    /// Whether the state machine crashes there, and does not throw an error.
     let isFatal: Bool
     /// The number of crashes.
     var crashes = 0
-    /// The index of the command; nil until the machine has come to one.
+    /// The index of the command; nil until the state machine has come to one.
     var index: LogIndex?
 }
 

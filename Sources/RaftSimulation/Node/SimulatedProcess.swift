@@ -23,15 +23,15 @@ final class SimulatedProcess: @unchecked Sendable {
     var receiver: (any TransportReceiver)?
     /// The identity that its transport shows to peers.
     var identity: NodeIdentity?
-    /// The public `Raft` object, for any machine.
+    /// The public `Raft` object, for any state machine.
     var raft: AnyObject?
     var watch: NodeWatch?
-    /// The highest version of the machine that its program knows.
+    /// The highest version of the state machine that its program knows.
     var knownVersion = 1
 
     /// The random source of its environment.
     var random: SeededRandom
-    /// The random source for the delays of its machine.
+    /// The random source for the delays of its state machine.
     var machineRandom: SeededRandom
 
     init(

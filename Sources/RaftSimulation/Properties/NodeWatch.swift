@@ -2,12 +2,12 @@ import RaftCore
 import RaftMembership
 import RaftTracing
 
-/// Watches the engine and the machine of one process.
+/// Watches the engine and the state machine of one process.
 final class NodeWatch: EngineProbe, MachineWatcher {
     private let process: SimulatedProcess
-    /// The entry at which the machine has failed; nil while it works, and once it is restored from a later state.
+    /// The entry at which the state machine has failed; nil while it works, and once it is restored from a later state.
     private(set) var failedAt: LogIndex?
-    /// The entry that the machine has reached, until a command of it is applied.
+    /// The entry that the state machine has reached, until a command of it is applied.
     private var current: LogIndex?
 
     private init(process: SimulatedProcess) { self.process = process }
@@ -37,7 +37,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         process.node.submissions.append(process.node.clock.time(at: process.cluster.world.now))
     }
 
-    // MARK: Machines: every one is fed the committed entries, each once and in order (rules C4, C6)
+    // MARK: State machines: every one is fed the committed entries, each once and in order (rules C4, C6)
 
     func advanced(to entry: EntryPosition) {
         guard !process.isDead else { return }
@@ -48,7 +48,8 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         if entry.version != version {
             fail(
                 "C10",
-                "the machine of node \(process.node.id) gets version \(entry.version) at \(index), not \(version)")
+                "the state machine of node \(process.node.id) gets version \(entry.version) at \(index), not \(version)"
+            )
         }
         if process.knownVersion < version {
             fail("C10", "node \(process.node.id) applies entry \(index), but does not know version \(version)")
@@ -58,7 +59,7 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     func willApply(_ bytes: [UInt8], at index: LogIndex) throws {
         guard !process.isDead else { throw MachineFailure() }
         guard current == index, let entry = process.cluster.properties.committedEntry(at: index) else {
-            fail("C4", "the machine of node \(process.node.id) applies the command at \(index) a second time")
+            fail("C4", "the state machine of node \(process.node.id) applies the command at \(index) a second time")
             return
         }
         current = nil
@@ -81,11 +82,11 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         throw MachineFailure()
     }
 
-    /// Ends the process while its machine applies a command.
+    /// Ends the process while its state machine applies a command.
     private func crash(at index: LogIndex, after crashes: Int) {
         let node = process.node
         if crashes == 3 {
-            fail("C12", "the machine of node \(node.id) gets entry \(index) again, after 3 crashes at this entry")
+            fail("C12", "the state machine of node \(node.id) gets entry \(index) again, after 3 crashes at this entry")
         }
         node.defect?.crashes += 1
         process.cluster.crash(node, restartAfter: 300_000_000)
@@ -96,18 +97,18 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         process.cluster.properties.noteOutput(output(), at: index, of: process.node.id)
     }
 
-    /// Called when a state was read from a snapshot of this node. It replaces the machine's state before anything
+    /// Called when a state was read from a snapshot of this node. It replaces the state machine's state before anything
     /// more is applied.
     func restored(to index: LogIndex) {
         // A state read from damaged bytes may be anything. It is discarded as soon as the checksum is known.
         guard !process.isDead, process.node.disk.image.rottenBody == nil else { return }
         process.node.restored = index
         if let failed = failedAt, index >= failed { failedAt = nil }
-        // Position, configuration and log come first, in one transaction, then the machine (rule S2).
+        // Position, configuration and log come first, in one transaction, then the state machine (rule S2).
         if process.node.disk.image.snapshot?.last.index ?? .zero < index {
             fail(
                 "S2",
-                "the machine of node \(process.node.id) is restored to \(index), but that snapshot is not on disk"
+                "the state machine of node \(process.node.id) is restored to \(index), but that snapshot is not on disk"
             )
         }
         process.cluster.world.coverage.add(.snapshotRestored)
@@ -117,10 +118,10 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         let node = process.node
         if node.restored > node.applied, index == node.restored.next { node.applied = node.restored }
         if let failedAt {
-            fail("C7", "the machine of node \(node.id) applies entry \(index), but failed at \(failedAt)")
+            fail("C7", "the state machine of node \(node.id) applies entry \(index), but failed at \(failedAt)")
         }
         guard index == node.applied.next else {
-            fail("C4", "the machine of node \(node.id) is at \(node.applied), but gets entry \(index)")
+            fail("C4", "the state machine of node \(node.id) is at \(node.applied), but gets entry \(index)")
             return false
         }
         node.applied = index
@@ -143,9 +144,9 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     private func fail(_ property: String, _ what: String) { process.cluster.world.fail(property, what) }
 }
 
-/// The error with which a simulated machine fails.
+/// The error with which a simulated state machine fails.
 struct MachineFailure: Error, CustomStringConvertible {
-    var description: String { "the machine was made to fail" }
+    var description: String { "the state machine was made to fail" }
 }
 
 /// A sink that counts a node's trace events in a simulation, and reads the reason when the node stops.

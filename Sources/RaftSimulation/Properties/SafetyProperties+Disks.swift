@@ -65,7 +65,7 @@ extension SafetyProperties {
         }
         guard let purge = batch.purgeThrough else { return }
         guard let covered = batch.snapshot ?? node.disk.image.snapshot, covered.last.index >= purge.index else {
-            fail("S1", "\(node.id) cuts its log through \(purge), which no snapshot of its own covers")
+            fail("S1", "\(node.id) purges its log through \(purge), which no snapshot of its own covers")
             return
         }
     }
@@ -159,7 +159,7 @@ extension SafetyProperties {
         }
         if isOtherCopy(node, reason) { return }
         guard node.mayStopItself else {
-            fail("W1", "node \(node.id) stops itself without a valid reason: \(reason)")
+            fail("W1", "node \(node.id) stopped after an error that has no valid cause: \(reason)")
             return
         }
         world.coverage.add(.stoppedByDisk)

@@ -32,7 +32,7 @@ extension SafetyProperties {
         return .none
     }
 
-    /// Returns the version of the machine that the committed configurations put in use at `index` (rule C10).
+    /// Returns the version of the state machine that the committed configurations put in use at `index` (rule C10).
     func machineVersion(at index: LogIndex) -> Int {
         configuration(in: committedTerms, through: index).membership.machineVersion
     }
@@ -50,7 +50,7 @@ extension SafetyProperties {
             guard let process = node(of: record.member)?.process, process.knownVersion < next.machineVersion else {
                 continue
             }
-            fail("C10", "version \(next.machineVersion) is put in use, but node \(record.member.id) does not know it")
+            fail("C10", "version \(next.machineVersion) is activated, but node \(record.member.id) does not know it")
         }
         world.coverage.add(.versionRaised)
     }

@@ -50,11 +50,11 @@ extension SafetyProperties {
             offers[envelope.from] = nil
             checkTerm(reply.term, hard, on: node)
             checkMatch(index, in: reply.term, of: node)
-            // Not before the machine has the state (rule S2).
+            // Not before the state machine has the state (rule S2).
             if reply.snapshot.size > 0, max(node.applied, node.restored) < reply.snapshot.last.index,
                 node.disk.image.base.index >= reply.snapshot.last.index
             {
-                fail("S2", "\(id) reports \(reply.snapshot) as installed, but its machine is at \(node.applied)")
+                fail("S2", "\(id) reports \(reply.snapshot) as installed, but its state machine is at \(node.applied)")
             }
         case .appendEntries(let request):
             if hard.term < request.term { fail("V14", "\(id) leads term \(request.term), which is not durable") }
@@ -73,7 +73,7 @@ extension SafetyProperties {
                 (target.disk.image.hardState?.term ?? .zero) <= message.term,
                 target.disk.image.term(at: message.last.index) != message.last.term
             {
-                fail("T1", "\(id) transfers leadership to \(envelope.to), which lacks \(message.last)")
+                fail("T1", "\(id) hands leadership over to \(envelope.to), which lacks \(message.last)")
             }
         case .adopt(let adopt):
             if hard.cluster != adopt.cluster { fail("M9", "\(id) spreads an identity that is not durable") }

@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-// Properties of full disks (rule D4), and of halted machines (rule C11).
+// Properties of full disks (rule D4), and of halted state machines (rule C11).
 extension SafetyProperties {
     func checkRoom(_ engine: RaftEngine, after input: Input, since seen: Observation, on node: SimulatedNode) {
         switch input {
@@ -22,7 +22,7 @@ extension SafetyProperties {
         case .timeoutNow where seen.isDiskFull && engine.role == .candidate && seen.role == .follower:
             fail("D4", "\(node.id) takes over, though it knows that its disk is full")
         case .timeoutNow where seen.isHalted && engine.role == .candidate && seen.role == .follower:
-            fail("C11", "\(node.id) takes over, though its machine has halted")
+            fail("C11", "\(node.id) takes over, though its state machine has halted")
         default: break
         }
     }
@@ -44,7 +44,7 @@ extension SafetyProperties {
     /// Checks that leadership goes only to a node with free disk space, as far as its leader was told.
     func checkHandover(to successor: Member, _ message: TimeoutNow, from node: SimulatedNode) {
         if withoutRoom[message.term]?.contains(successor) == true {
-            fail("D4", "\(node.id) transfers leadership to \(successor), which has reported a full disk")
+            fail("D4", "\(node.id) hands leadership over to \(successor), which has reported a full disk")
         }
         if node.seen.isDiskFull { world.coverage.add(.handedOverWithoutRoom) }
         if node.seen.isHalted { world.coverage.add(.handedOverHalted) }

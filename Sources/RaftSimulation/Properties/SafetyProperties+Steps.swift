@@ -110,13 +110,14 @@ extension SafetyProperties {
             engine.log.terms.term(at: seen.last.index) != seen.last.term
         {
             if seen.role == .leader, engine.role == .leader {
-                fail("leader append-only", "leader \(node.id) cuts its own log after \(engine.log.last)")
+                fail("leader append-only", "leader \(node.id) truncates its own log after \(engine.log.last)")
             }
             if seen.commitIndex > .zero, seen.commitIndex >= engine.log.base.index,
                 engine.log.terms.term(at: seen.commitIndex) != committedEntry(at: seen.commitIndex)?.term(at: 0)
             {
                 fail(
-                    "L2", "\(node.id) cuts its log to \(engine.log.last), but entry \(seen.commitIndex) is committed")
+                    "L2",
+                    "\(node.id) truncates its log to \(engine.log.last), but entry \(seen.commitIndex) is committed")
             }
         }
         let flushed = engine.log.flushed

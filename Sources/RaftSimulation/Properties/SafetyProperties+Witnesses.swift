@@ -93,12 +93,12 @@ extension SafetyProperties {
         guard let engine = node.process?.driver?.engine, engine.membership.kind(of: successor.id) == .witness else {
             return
         }
-        fail("X3", "\(node.id) transfers leadership to witness \(successor.id)")
+        fail("X3", "\(node.id) hands leadership over to witness \(successor.id)")
     }
 
     func answeredRead(_ node: SimulatedNode) {
         if let failed = node.process?.watch?.failedAt {
-            fail("C11", "node \(node.id) answers a read, though its machine failed at entry \(failed)")
+            fail("C11", "node \(node.id) answers a read, though its state machine failed at entry \(failed)")
         }
         guard let engine = node.process?.driver?.engine, isWitness(engine) else { return }
         fail("X3", "a read is answered by witness \(node.id)")

@@ -102,7 +102,7 @@ struct SessionOracle {
 extension SafetyProperties {
     func sessionFate(at index: LogIndex) -> SessionOracle.Fate? { sessions.fate(at: index, in: committed) }
 
-    /// Checks whether a machine may apply or skip the command at `index`.
+    /// Checks whether a state machine may apply or skip the command at `index`.
     func checkSession(at index: LogIndex, applies: Bool, _ node: NodeID) {
         guard let fate = sessionFate(at: index), let extensions = committedEntry(at: index)?.extensions(at: 0) else {
             return

@@ -22,7 +22,7 @@ extension ClusterCore {
             guard let driver = node.process?.driver else { return "node \(node.id) is down" }
             let engine = driver.engine
             if engine.change != nil || engine.transfer != nil {
-                return "\(node.id) has an unfinished membership change or transfer"
+                return "\(node.id) has an unfinished membership change or handover"
             }
             guard engine.membership.slot(of: engine.member) != nil else { continue }
             if engine.uncommitted.bytes != 0 || engine.uncommitted.count != 0 {

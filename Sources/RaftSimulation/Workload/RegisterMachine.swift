@@ -1,6 +1,6 @@
 public import RaftCore
 
-/// A machine with a few registers that hold a number or nothing. The simulator's own campaigns use it.
+/// A state machine with a few registers that hold a number or nothing. The simulator's own campaigns use it.
 public struct RegisterMachine: StateMachine {
     public enum Command: Hashable, Sendable {
         case write(key: UInt8, value: UInt64?)

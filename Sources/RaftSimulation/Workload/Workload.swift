@@ -11,7 +11,7 @@ public protocol Workload<Machine>: SendableMetatype {
     /// The answer to an operation.
     associatedtype Answer: Sendable
 
-    /// Returns the machine before any command.
+    /// Returns the state machine before any command.
     func makeMachine() -> Machine
 
     /// Returns the next operation of a client. Use only `random` for random choices.
@@ -20,7 +20,7 @@ public protocol Workload<Machine>: SendableMetatype {
     /// Returns the command to propose, or nil if the operation only reads.
     func command(for operation: Operation) -> Machine.Command?
 
-    /// Returns the client's answer from the machine's output.
+    /// Returns the client's answer from the state machine's output.
     func answer(to operation: Operation, output: Machine.Output) -> Answer
 
     /// Returns the answer to an operation that only reads.

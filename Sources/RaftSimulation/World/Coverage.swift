@@ -34,9 +34,9 @@ public enum CoveragePoint: Int, CaseIterable, Sendable {
     case clusterFormed
     // Processes that stopped themselves, and refused starts, each with its reason.
     case diskStalled
-    // Full disks: detected, the reason for a transfer, and with free space again.
+    // Full disks: detected, the reason for a handover, and with free space again.
     case diskFull, handedOverWithoutRoom, diskRoom
-    // Halted machines, also after crashes, and as the reason for a transfer.
+    // Halted state machines, also after crashes, and as the reason for a handover.
     case machineHalted, haltedAfterCrashes, handedOverHalted
     case stoppedByDisk, stoppedByDamage, rottenBodySent, damageRepaired, newIncarnation, returned,
         refusedByPeer

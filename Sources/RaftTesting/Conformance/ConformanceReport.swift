@@ -13,8 +13,8 @@ public struct ConformanceReport: Error, Sendable, CustomStringConvertible {
         case held
         /// A check failed.
         case broken(ConformanceFailure)
-        /// There was nothing to check, for this reason, such as "the machine takes no snapshots".
-        case notAsked(String)
+        /// There was nothing to check, for this reason, such as "the state machine does not support snapshots".
+        case skipped(String)
     }
 
     /// The kind of module, such as "storage".
@@ -24,7 +24,7 @@ public struct ConformanceReport: Error, Sendable, CustomStringConvertible {
     /// The properties with their outcomes, in the order in which they were checked.
     public private(set) var outcomes: [(property: ConformanceProperty, outcome: Outcome)] = []
 
-    /// Whether no property is broken. Properties that were not asked do not count.
+    /// Whether no property is broken. Properties that were skipped do not count.
     public var isConforming: Bool { failures.isEmpty }
 
     /// The broken properties, in the order in which they were checked.
@@ -32,17 +32,17 @@ public struct ConformanceReport: Error, Sendable, CustomStringConvertible {
         outcomes.compactMap { if case .broken(let failure) = $0.outcome { failure } else { nil } }
     }
 
-    /// The properties that were not asked, each with the reason.
-    package var notAsked: [String] {
+    /// The properties that were skipped, each with the reason.
+    package var skipped: [String] {
         outcomes.compactMap { property, outcome in
-            if case .notAsked(let reason) = outcome { "\(property): \(reason)" } else { nil }
+            if case .skipped(let reason) = outcome { "\(property): \(reason)" } else { nil }
         }
     }
 
-    /// Throws this report if a property is broken. Otherwise prints which properties were not asked, with the reasons.
+    /// Throws this report if a property is broken. Otherwise prints which properties were skipped, with the reasons.
     public func requireConformance() throws {
         if !isConforming { throw self }
-        for line in notAsked { print("The \(subject) conforms; not asked: \(line)") }
+        for line in skipped { print("The \(subject) conforms; skipped: \(line)") }
     }
 
     /// A table of all properties, and then each failure with its history.
@@ -51,9 +51,9 @@ public struct ConformanceReport: Error, Sendable, CustomStringConvertible {
         let rows = outcomes.map { property, outcome in
             let (word, text) =
                 switch outcome {
-                case .held: ("held     ", property.summary)
-                case .broken: ("BROKEN   ", property.summary)
-                case .notAsked(let reason): ("not asked", reason)
+                case .held: ("held   ", property.summary)
+                case .broken: ("BROKEN ", property.summary)
+                case .skipped(let reason): ("skipped", reason)
                 }
             return "  \(word)  \(property.name)\(String(repeating: " ", count: width - property.name.count))  \(text)"
         }
@@ -65,7 +65,7 @@ public struct ConformanceReport: Error, Sendable, CustomStringConvertible {
 }
 
 /// Thrown by a check that has nothing to check.
-struct NotAsked: Error {
+struct CheckSkipped: Error {
     let reason: String
     init(_ reason: String) { self.reason = reason }
 }
@@ -75,9 +75,9 @@ extension ConformanceReport {
     ///
     /// - Parameters:
     ///   - basics: the properties that all later ones need, beside the first one. If one is broken, the later ones are
-    ///     not asked, because they would only report the same mistake again.
+    ///     skipped, because they would only report the same mistake again.
     ///   - names: the properties to check; nil for all.
-    ///   - check: throws `ConformanceFailure` or `NotAsked`; any other error counts as a failure.
+    ///   - check: throws `ConformanceFailure` or `CheckSkipped`; any other error counts as a failure.
     init(
         of subject: String, seed: UInt64, _ properties: [ConformanceProperty], basics: [ConformanceProperty] = [],
         only names: [String]?, check: @Sendable (ConformanceProperty) async throws -> Void
@@ -86,13 +86,13 @@ extension ConformanceReport {
         self.seed = seed
         if let unknown = names?.first(where: { name in !properties.contains { $0.name == name } }) {
             let known = properties.map(\.name).joined(separator: ", ")
-            preconditionFailure("no property of a \(subject) is called '\(unknown)'; there are \(known)")
+            preconditionFailure("unknown property '\(unknown)' of a \(subject); accepted: \(known)")
         }
         let basics = properties.prefix(1) + basics
         var missing: ConformanceProperty?
         for property in properties where names?.contains(property.name) ?? true {
             if let missing {
-                outcomes.append((property, .notAsked("this needs \(missing), which is broken")))
+                outcomes.append((property, .skipped("this needs \(missing), which is broken")))
                 continue
             }
             let outcome: Outcome
@@ -101,8 +101,8 @@ extension ConformanceReport {
                 outcome = .held
             } catch let failure as ConformanceFailure {
                 outcome = .broken(failure)
-            } catch let error as NotAsked {
-                outcome = .notAsked(error.reason)
+            } catch let error as CheckSkipped {
+                outcome = .skipped(error.reason)
             } catch {
                 outcome = .broken(ConformanceFailure(property, "unexpected error: \(error)"))
             }

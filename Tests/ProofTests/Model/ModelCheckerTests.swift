@@ -58,7 +58,7 @@ struct ModelCheckerTests {
         }
     }
 
-    @Test("Every property holds during leadership transfers, even if messages are lost or late (T1, T2)")
+    @Test("Every property holds during handovers, even if messages are lost or late (T1, T2)")
     func transfer() throws {
         let report = try explore("led", within: ModelBudget(terms: 0, entries: 1, transfers: 1), depth: 12)
         #expect(report.counterexample == nil, "\(report.counterexample?.description ?? "")")
@@ -161,7 +161,8 @@ struct ModelCheckerTests {
             for rule in Mutation.allCases where rule.isSafety {
                 #expect(
                     MutationCatalogue.simulated.contains(rule) || MutationCatalogue.modelled[rule] != nil
-                        // The tests of the journal check what a killed process leaves, as the conformance suite does.
+                        // The tests of the write-ahead log check what a killed process leaves, as the conformance suite
+                        // does.
                         || MutationCatalogue.modules[rule].map {
                             $0.contains("conformance, ") || $0.hasSuffix("WriteAheadLogTests")
                         }

@@ -12,7 +12,7 @@ struct ModelSnapshotTests {
         expectSound(report, with: [.snapshotInstalled])
     }
 
-    @Test("A crash at any moment of an installation loses nothing, and the machine is restored (S2, S4, L7)")
+    @Test("A crash at any moment of an installation loses nothing, and the state machine is restored (S2, S4, L7)")
     func crash() throws {
         for root in ["behind", "witnessBehind"] {
             let report = try explore(root, within: ModelBudget(terms: 0, crashes: 1), depth: 11)

@@ -87,7 +87,7 @@ struct ByHandTests {
         #expect(split >= 10, "votes were split in \(split) of 40 worlds")
     }
 
-    // MARK: Slow disks and machines
+    // MARK: Slow disks and state machines
 
     @Test("Disks that take a second for a write cause no election while clients write (P6)")
     func slowDisks() async throws {
@@ -101,7 +101,7 @@ struct ByHandTests {
         #expect(try await cluster.perform(.put("key", "value"), at: nil, as: 0) == .done)
     }
 
-    @Test("Machines that take ten seconds cause no election while clients write (P6)")
+    @Test("State machines that take ten seconds cause no election while clients write (P6)")
     func slowMachines() async throws {
         var options = ClusterOptions()
         options.applyDelay = 10_000_000_000...10_000_000_000

@@ -50,7 +50,7 @@ struct SimulatedScenarioTests {
         #expect(failure?.message.contains("No node hears another") == true)
     }
 
-    @Test("A scenario detects an unnecessary election after a leadership transfer (T1)")
+    @Test("A scenario detects an unnecessary election after a handover (T1)")
     func needlessElection() async throws {
         let failure = try await failure(of: .handOverLeadership) { cluster in
             var looks = 0

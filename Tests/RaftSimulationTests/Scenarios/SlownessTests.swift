@@ -88,7 +88,7 @@ struct SlownessTests {
         #expect(story.count("is slow") == 0 && story.count("hands leadership") == 0)
     }
 
-    @Test("Leadership returns to the highest priority after a restart, but not after a caller's transfer (T3)")
+    @Test("Leadership returns to the highest priority after a restart, but not after a caller's handover (T3)")
     func returns() async throws {
         let story = try await Story { $0.priorities = [10, 0, 5] }
         let cluster = story.cluster

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The state machines of the simulator")
 struct SimulatorMachinesTests {
-    @Test("The register machine and the machine of scenarios conform")
+    @Test("The register state machine and the state machine of scenarios conform")
     func machinesOfTheSimulator() async throws {
         try await StateMachineConformance(
             make: { RegisterMachine() },

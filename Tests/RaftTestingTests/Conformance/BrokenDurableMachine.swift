@@ -8,7 +8,7 @@ enum DurableMachineFault: CaseIterable, Sendable {
     case writtenInPlace, indexInAnotherFile, fileNotSynced, nameNotSynced, failedSyncIgnored
 }
 
-/// A machine that adds numbers and keeps the total in a file. It has every property, except for its mistake.
+/// A state machine that adds numbers and keeps the total in a file. It has every property, except for its mistake.
 ///
 /// Each transaction writes a new file, syncs it, and gives it the name of the old one.
 struct FileTotal: DurableStateMachine {

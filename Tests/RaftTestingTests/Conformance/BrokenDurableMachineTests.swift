@@ -28,7 +28,7 @@ struct BrokenDurableMachineTests {
             command: { random in UInt8(random.index(below: 100)) }, state: { $0.total })
     }
 
-    @Test("A correct durable machine conforms, and every property is checked (C5)")
+    @Test("A correct durable state machine conforms, and every property is checked (C5)")
     func conforms() async throws {
         let report = await Self.suite().check()
         try report.requireConformance()

@@ -14,9 +14,9 @@ enum MachineFault: String, CaseIterable, Sendable {
     case restoresToTheEnd, ignoresRest, swallowsErrors, restoreByTurns
 }
 
-/// A machine that adds amounts by name. It has every property, except for the mistake that is set.
+/// A state machine that adds amounts by name. It has every property, except for the mistake that is set.
 struct TallyMachine: StateMachine {
-    /// The mistake of all machines: codecs are static functions. Only one test at a time sets it.
+    /// The mistake of all state machines: codecs are static functions. Only one test at a time sets it.
     static let currentFault = Mutex<MachineFault?>(nil)
 
     /// Negative amounts below -900 are refused.

@@ -39,7 +39,7 @@ struct BrokenMachineTests {
         (.restoreByTurns, .damagedViews),
     ]
 
-    /// Makes the suite for a machine with a mistake. The answers to queries are the state that can be seen.
+    /// Makes the suite for a state machine with a mistake. The answers to queries are the state that can be seen.
     private static func suite(_ fault: MachineFault? = nil) -> StateMachineConformance<TallyMachine> {
         TallyMachine.currentFault.withLock { $0 = fault }
         var options = StateMachineConformanceOptions()
@@ -57,7 +57,7 @@ struct BrokenMachineTests {
             queries: queries, state: { machine in queries.map { machine.answer($0) } })
     }
 
-    @Test("A correct machine conforms, and every property is checked")
+    @Test("A correct state machine conforms, and every property is checked")
     func conforms() async throws {
         let report = await Self.suite().check()
         try report.requireConformance()
@@ -86,18 +86,18 @@ struct BrokenMachineTests {
         #expect(failure.property == .refusedChangesNothing)
         #expect(failure.history.count == 1, "one refused command is enough: \(failure)")
 
-        // The count that a snapshot lacks shows when a machine that has applied this command is restored and applies it
-        // again.
+        // The count that a snapshot lacks shows when a state machine that has applied this command is restored and
+        // applies it again.
         let other = await Self.suite(.outputOutsideSnapshot).check(only: ["restoring"])
         #expect(other.failures.first?.history.count == 1, "\(other)")
     }
 
-    @Test("If machines differ, the report has one failure with the usual causes")
+    @Test("If state machines differ, the report has one failure with the usual causes")
     func rootCause() async throws {
         let report = await Self.suite(.outputInHashOrder).check()
         #expect(report.failures.map(\.property) == [.equalOutputs], "\(report)")
         #expect(report.failures.first?.message.contains("the order of a dictionary or a set") == true)
-        #expect(report.notAsked.last == "damaged-views: this needs equal-outputs, which is broken")
+        #expect(report.skipped.last == "damaged-views: this needs equal-outputs, which is broken")
     }
 
     /// Fails when it applies its third command.
@@ -147,18 +147,20 @@ struct BrokenMachineTests {
         mutating func apply(_ amount: Int) { total += amount }
     }
 
-    @Test("Properties of queries and snapshots are skipped for a machine without them, with the reason")
-    func notAsked() async throws {
+    @Test("Properties of queries and snapshots are skipped for a state machine without them, with the reason")
+    func skipped() async throws {
         let plain = await StateMachineConformance(
             make: { Plain() }, command: { random in Int.random(in: -9...9, using: &random) }, state: { $0.total }
         ).check()
         try plain.requireConformance()
         #expect(
-            plain.notAsked == [
-                "equal-answers: the machine answers no queries",
-                "answers: the machine answers no queries", "query-decoding: the machine answers no queries",
-                "equal-views: the machine takes no snapshots", "views-stay: the machine takes no snapshots",
-                "restoring: the machine takes no snapshots", "damaged-views: the machine takes no snapshots",
+            plain.skipped == [
+                "equal-answers: the state machine answers no queries",
+                "answers: the state machine answers no queries", "query-decoding: the state machine answers no queries",
+                "equal-views: the state machine does not support snapshots",
+                "views-stay: the state machine does not support snapshots",
+                "restoring: the state machine does not support snapshots",
+                "damaged-views: the state machine does not support snapshots",
             ])
 
         let counter = await StateMachineConformance(

@@ -141,7 +141,7 @@ struct BrokenStorageTests {
         let report = await suite.check()
         #expect(report.outcomes.map(\.property) == suite.properties)
         #expect(report.failures.map(\.property) == [.entryBytes], "\(report)")
-        #expect("\(report)".contains("BROKEN     entry-bytes"))
+        #expect("\(report)".contains("BROKEN   entry-bytes"))
 
         let useless = await StorageConformance { _ in throw StorageError(.io, "there is no disk") }.check()
         #expect(useless.failures.count == 1)

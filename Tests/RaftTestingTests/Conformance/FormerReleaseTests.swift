@@ -2,7 +2,7 @@ import RaftCore
 import RaftTesting
 import Testing
 
-@Suite("The conformance suite with a former release of the machine")
+@Suite("The conformance suite with a former release of the state machine")
 struct FormerReleaseTests {
     struct Former: StateMachine, Codable {
         enum Command: Codable, Sendable { case add(Int) }
@@ -62,7 +62,7 @@ struct FormerReleaseTests {
         }
     }
 
-    /// Returns the names of the properties that a machine breaks beside the former release.
+    /// Returns the names of the properties that a state machine breaks beside the former release.
     private func broken<Machine: StateMachine & Equatable>(
         _ make: @escaping @Sendable () -> Machine,
         _ command: @escaping @Sendable (inout SeededRandom) -> Machine.Command

@@ -116,7 +116,7 @@ struct StateMachinesArticleTests {
         func write(_ cents: Int, _ state: DurableState) throws { content.withLock { $0 = (cents, state) } }
     }
 
-    @Test("A durable machine recovers the state that it made durable (C5)")
+    @Test("A durable state machine recovers the state that it made durable (C5)")
     func till() throws {
         let database = TillDatabase()
         var till = try Till(database)
@@ -138,7 +138,7 @@ struct StateMachinesArticleTests {
         #expect(try database.read().state.applied == 3)
     }
 
-    @Test("A machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
+    @Test("A state machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
     func daemon() throws {
         var counter = Counter()
         for number in [5, -7] {

@@ -43,7 +43,7 @@ struct TestingPluginsArticleTests {
         }
     }
 
-    /// The machine of the report on the page.
+    /// The state machine of the report on the page.
     private struct Careless: StateMachine, Codable {
         private(set) var total = 0
         mutating func apply(_ amount: Int) throws -> Int {

@@ -77,7 +77,9 @@ enum HistoryLine {
     }
 
     private static func usage(of name: String, operation: String) -> String {
-        if name == HistoryWord.mismatch { return "only a cas can end so; write mismatch PROCESS cas KEY EXPECTED NEW" }
+        if name == HistoryWord.mismatch {
+            return "only a cas can end in a mismatch; write mismatch PROCESS cas KEY EXPECTED NEW"
+        }
         switch operation {
         case "read":
             return name == HistoryEvent.Kind.ok.rawValue

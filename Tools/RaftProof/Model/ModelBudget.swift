@@ -24,7 +24,7 @@ package struct ModelBudget: Hashable, Sendable {
     package var unusualMessages: UInt8
     /// Membership changes requested from a leader. The root lists the possible ones.
     package var changes: UInt8
-    /// Leadership transfers requested from a leader.
+    /// Handovers requested from a leader.
     package var transfers: UInt8
     /// Snapshots requested from any node, which then compacts its log.
     package var snapshots: UInt8

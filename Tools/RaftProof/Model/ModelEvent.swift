@@ -81,7 +81,7 @@ extension ModelEvent {
                 switch errand {
                 case .build: "has written the body of its snapshot"
                 case .receive: "has written the body of the leader's snapshot"
-                case .restore: "has restored its machine from the snapshot"
+                case .restore: "has restored its state machine from the snapshot"
                 }
             return "node \(server + 1) \(what)\(late(moment))"
         case .read(let server): return "a read is requested from node \(server + 1)"

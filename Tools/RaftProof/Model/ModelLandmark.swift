@@ -39,7 +39,7 @@ package enum ModelLandmark: Int, CaseIterable, Sendable {
     case jointEntered
     case jointLeft
     case removed
-    /// A follower campaigned without a pre-vote because its leader had transferred leadership to it.
+    /// A follower campaigned without a pre-vote because its leader had handed leadership over to it.
     case transfer
     /// A leader treats a node with a full member's data as a witness, or the other way round.
     case otherCopy

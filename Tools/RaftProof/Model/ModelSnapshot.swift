@@ -28,11 +28,11 @@ struct ModelBase: Sendable {
 
 /// Snapshot work that runs beside the log and may take any time.
 enum ModelErrand: UInt8, CaseIterable, Sendable {
-    /// Writes a snapshot body with the machine's state at the time of the request.
+    /// Writes a snapshot body with the state machine's state at the time of the request.
     case build
     /// Writes the last piece of a body from the leader and verifies the whole body.
     case receive
-    /// Restores the machine from a snapshot.
+    /// Restores the state machine from a snapshot.
     case restore
 }
 

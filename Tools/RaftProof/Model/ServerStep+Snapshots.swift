@@ -90,11 +90,11 @@ extension ServerStep {
         return nil
     }
 
-    /// Restores the machine. The snapshot must be durable and must not be older than the machine's state (rules S2,
-    /// S3).
+    /// Restores the state machine. The snapshot must be durable and must not be older than the state machine's state
+    /// (rules S2, S3).
     private mutating func restore(_ snapshot: Snapshot) {
         guard let base, base.index >= snapshot.last.index else {
-            fail("S2", "the machine is restored from a snapshot of \(snapshot.last), which is not on disk")
+            fail("S2", "the state machine is restored from a snapshot of \(snapshot.last), which is not on disk")
             return
         }
         if snapshot.last.index < applied { fail("S3", "the state goes back from \(applied) to \(snapshot.last)") }
@@ -168,8 +168,8 @@ extension ServerStep {
         return log
     }
 
-    /// Checks that position, configuration and log are durable, and the machine restored, before the node reports the
-    /// installation (rule S2).
+    /// Checks that position, configuration and log are durable, and the state machine restored, before the node reports
+    /// the installation (rule S2).
     mutating func checkInstallation(_ reply: InstallSnapshotReply, _ logs: LogTree) {
         guard case .installed(let index) = reply.outcome else { return }
         guard let log = logs.prefix(of: memory, through: index), logs.isPrefix(log, of: disk) else {
@@ -179,7 +179,9 @@ extension ServerStep {
         if let base, engine.appliedIndex < min(base.index, reply.snapshot.last.index) {
             fail(
                 "S2",
-                "a snapshot of \(base.index) is reported as installed, but the machine is at \(engine.appliedIndex)")
+                "a snapshot of \(base.index) is reported as installed, but the state machine is at "
+                    + "\(engine.appliedIndex)"
+            )
         }
         if hard.term < reply.term { fail("V14", "the node answers in term \(reply.term), which is not durable") }
     }

@@ -177,7 +177,7 @@ struct ServerStep {
             case .readReady(let id, _): endRead(id, isAnswered: true)
             case .readFailed(let id, _): endRead(id, isAnswered: false)
             case .fence(let reason) where !mayFence:
-                fail("no healthy node stops itself", reason)
+                fail("no healthy node stops after an error", reason)
             case .trace(let event): note(event)
             case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded:
                 carryOut(order, answers: &answers, logs)
@@ -187,7 +187,7 @@ struct ServerStep {
             }
         }
         for envelope in effects.messages { send(envelope, logs) }
-        // The engine does not depend on when the machine has applied commands, except for snapshots.
+        // The engine does not depend on when the state machine has applied commands, except for snapshots.
         if engine.appliedIndex < engine.applySubmitted, errands.restores.isEmpty {
             answers.append(.applied(through: engine.applySubmitted))
         }

@@ -18,7 +18,7 @@ package struct RealTime: Sendable {
         let deadline = ContinuousClock.now + timeout
         while try await !condition() {
             guard ContinuousClock.now < deadline else {
-                throw ScenarioFailure(.overdue, "waited \(timeout) in vain: \(what)")
+                throw ScenarioFailure(.overdue, "timed out after \(timeout): \(what)")
             }
             try await Task.sleep(nanoseconds: 5_000_000)
         }

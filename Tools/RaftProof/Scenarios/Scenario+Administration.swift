@@ -1,9 +1,9 @@
 import RaftMembership
 
 extension Scenario {
-    /// Leadership is transferred to a named follower, to the best one, and to every member in turn. Each transfer
+    /// Leadership is handed over to a named follower, to the best one, and to every member in turn. Each handover
     /// must succeed, and no other node may campaign (rules T1, T2).
-    package static let handOverLeadership = Scenario("Transfer leadership to one member after the other, under load") {
+    package static let handOverLeadership = Scenario("Hand leadership over to one member after the other, under load") {
         run in
         let leader = try await run.leader()
         let elections = try await run.cluster.leadersByTerm().count
@@ -17,7 +17,7 @@ extension Scenario {
         guard run.cluster.keepsTime else { return }
         let won = try await run.cluster.leadersByTerm().count - elections
         if won > calls {
-            throw ScenarioFailure(.needlessElection, "\(calls) leadership transfers led to \(won) elections")
+            throw ScenarioFailure(.needlessElection, "\(calls) handovers led to \(won) elections")
         }
     }
 

@@ -56,7 +56,7 @@ package protocol ScenarioCluster: AnyObject {
     /// - Returns: `done` when the requested configuration is committed.
     func change(_ changes: [MembershipChange]) async throws -> ScenarioOutcome
 
-    /// Asks the current leader, once, to transfer leadership.
+    /// Asks the current leader, once, to hand over.
     /// - Parameter target: the new leader; nil for the best one.
     func transferLeadership(to target: NodeID?) async throws -> ScenarioOutcome
 
@@ -70,8 +70,8 @@ package protocol ScenarioCluster: AnyObject {
     /// - Parameter node: the only node to ask; nil to find and follow the leader.
     func perform(_ operation: ScenarioOperation, at node: NodeID?, as process: Int) async throws -> ScenarioOutcome
 
-    /// Returns the whole contents of the machine: read linearizably, or as one node has applied them. This read is
-    /// not recorded.
+    /// Returns the whole contents of the state machine: read linearizably, or as one node has applied them. This read
+    /// is not recorded.
     func contents(of node: NodeID?) async throws -> [String: String]
 
     /// Starts clients that perform operations until `stopLoad`. At most one load runs at a time.

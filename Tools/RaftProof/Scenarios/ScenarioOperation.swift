@@ -1,4 +1,4 @@
-/// An operation on the key-value machine of a scenario. Keys and values are strings.
+/// An operation on the key-value state machine of a scenario. Keys and values are strings.
 package enum ScenarioOperation: Hashable, Sendable, Codable {
     case get(String)
     case put(String, String)

@@ -40,7 +40,7 @@ extension ScenarioRun {
         try await cluster.kill(node)
     }
 
-    /// Transfers leadership to a node, or from the current leader to the best other one.
+    /// Hands leadership over to a node, or from the current leader to the best other one.
     /// - Returns: the number of calls that this took; 0 if the node leads already.
     @discardableResult
     package func handOver(to target: NodeID?) async throws -> Int {

@@ -4,7 +4,7 @@ struct BenchResult: Sendable {
     var measurement: Measurement
     var limit: Limit
 
-    /// The throughput relative to the limit of this machine.
+    /// The throughput relative to the limit of this host.
     var ratio: Double {
         limit.operationsPerSecond > 0 ? measurement.operationsPerSecond / limit.operationsPerSecond : 0
     }

@@ -7,7 +7,7 @@ struct BenchRunner: Sendable {
     var data: String?
     /// The directory of raftd, or nil for the directory of this program.
     var binaries: String?
-    /// Whether to measure the limit of this machine first.
+    /// Whether to measure the limit of this host first.
     var measuresLimit = true
 
     /// Runs a benchmark once.

@@ -33,7 +33,7 @@ struct RepeatedResult: Sendable {
         var median: Double
         /// The 99th percentile of the latency, in microseconds.
         var p99: Double
-        /// The throughput relative to the limit of this machine, or nil if the limit was not measured.
+        /// The throughput relative to the limit of this host, or nil if the limit was not measured.
         var ratio: Double?
         /// The number of failed operations in all runs.
         var errors: Int

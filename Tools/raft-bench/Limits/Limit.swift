@@ -1,6 +1,6 @@
 import Foundation
 
-/// The throughput that this machine could reach at most, calculated from parts that are measured before each benchmark.
+/// The maximum throughput of this host, calculated from parts that are measured before each benchmark.
 ///
 /// Each client sends one operation at a time, so all clients of a batch wait for the same write:
 ///
@@ -15,8 +15,8 @@ import Foundation
 ///
 /// - client round trip: a request with the batch's bytes over a socket, and a small response. 0 in one process.
 /// - peer round trip: the same between two nodes. 0 with transport `memory`.
-/// - sync: one `fdatasync` after the batch has replaced a part of a preallocated file, as in a journal that reuses its
-///   blocks. 0 with storage `memory`.
+/// - sync: one `fdatasync` after the batch has replaced a part of a preallocated file, as in a write-ahead log that
+///   reuses its blocks. 0 with storage `memory`.
 /// - wake-up: of the thread that waits for the disk, and of the one that continues. 0 with storage `memory`.
 /// - mailbox: a lock, the removal of a batch, copies into each log, and the resumption of a task (`MailboxProbe`).
 /// - copies: the copies into and out of all sockets, divided by the number of cores.

@@ -1,7 +1,7 @@
 import Glibc
 import RaftPlatform
 
-/// Measurements of basic operations of this machine.
+/// Measurements of basic operations of this host.
 enum MachineProbes {
     /// Returns the seconds that it takes to wake a thread that waits in `read`: half of a round trip between two
     /// threads.

@@ -12,7 +12,7 @@ struct SyncProbe: Sendable {
 
     /// The way in which a batch is written.
     enum Mode: Sendable {
-        /// Overwrite a part of a preallocated file, as a journal does that reuses its blocks.
+        /// Overwrite a part of a preallocated file, as a write-ahead log does that reuses its blocks.
         case overwrite
         /// Commit like a copy-on-write tree: write pages at several places, call `fdatasync`, and then synchronously
         /// write the page that refers to them.

@@ -46,6 +46,6 @@ struct PlotRun: Sendable {
     /// The workload and the cluster in one line.
     private var title: String {
         "\(workload.prefix(1).uppercased())\(workload.dropFirst()) of \(base.size) bytes, "
-            + "\(base.nodes) nodes on one machine, storage \(base.storage == .memory ? "in memory" : "on disk")"
+            + "\(base.nodes) nodes on one host, storage \(base.storage == .memory ? "in memory" : "on disk")"
     }
 }

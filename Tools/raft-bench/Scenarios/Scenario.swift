@@ -44,7 +44,7 @@ struct Scenario: Sendable {
         try require(cluster.storage == .lmdb, "--scenario needs --storage lmdb, because nodes are killed")
         try require(
             kind == .restart || cluster.nodes >= 3,
-            "--scenario \(kind.rawValue) needs at least 3 nodes, so that the others can go on")
+            "--scenario \(kind.rawValue) needs at least 3 nodes, so that the others keep a quorum")
         try require((1...10_000).contains(repetitions), "--repeat must be between 1 and 10000")
         try require((1...100_000_000).contains(keys), "--keys must be between 1 and 100000000")
         try require((0...1_000_000_000).contains(entries), "--entries must be between 0 and 1000000000")

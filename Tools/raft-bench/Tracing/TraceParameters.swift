@@ -14,7 +14,7 @@ enum TraceSinkKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case json
     /// Events are written by swift-log's standard handler.
     case swiftLog = "swift-log"
-    /// Events are written to the journal. Only raftd can do this.
+    /// Events are written to journald. Only raftd can do this.
     case journald
     /// Events go only to the flight recorder, in memory.
     case recorder
@@ -114,7 +114,7 @@ struct TraceParameters: Hashable, Sendable {
 
     private static let journal = "/run/systemd/journal/socket"
 
-    /// Returns the sinks that can be used at this level on this machine.
+    /// Returns the sinks that can be used at this level on this host.
     static func sinks(_ level: Level) -> [TraceSinkKind] {
         TraceSinkKind.allCases.filter { sink in
             do {

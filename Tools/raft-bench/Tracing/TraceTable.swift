@@ -3,7 +3,7 @@ import RaftTracing
 /// A comparison of a benchmark without tracing and with each sink.
 ///
 /// The levels are `none`, `info` and `trace`, because a healthy cluster causes no events above `info`. The benchmark
-/// without tracing is repeated before each sink, because the speed of a machine changes over time.
+/// without tracing is repeated before each sink, because the speed of a host changes over time.
 struct TraceTable: Sendable {
     /// The parameters of the benchmark, without tracing.
     var base: BenchParameters

@@ -10,7 +10,7 @@ struct VerifyingClient {
         var longestWait = Duration.zero
     }
 
-    /// The maximum time until a write or a read succeeds. It allows for several elections on a busy machine.
+    /// The maximum time until a write or a read succeeds. It allows for several elections on a busy host.
     private static let timeout = Duration.seconds(20)
 
     let client: RaftClient

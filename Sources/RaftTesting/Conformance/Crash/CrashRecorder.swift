@@ -6,7 +6,7 @@ public struct CrashRecorder: Sendable {
     /// Starts to record what happens in a directory, given by its absolute path. Returns nil if it cannot.
     package let start: @Sendable (_ directory: String) -> CallRecording?
 
-    /// The reason why a property is not asked without a recorder.
+    /// The reason why a property is skipped without a recorder.
     static let isMissing = "the options have no recorder: link RaftCrashRecorder"
 
     package init(start: @escaping @Sendable (_ directory: String) -> CallRecording?) {
@@ -16,9 +16,9 @@ public struct CrashRecorder: Sendable {
 
 extension CrashRecorder? {
     /// Starts to record the system calls that change files in `directory`.
-    /// - Throws: `NotAsked` if there is no recorder.
+    /// - Throws: `CheckSkipped` if there is no recorder.
     func startRecording(in directory: String) throws -> CallRecording {
-        guard let self else { throw NotAsked(CrashRecorder.isMissing) }
+        guard let self else { throw CheckSkipped(CrashRecorder.isMissing) }
         guard let recording = self.start(directory) else { throw ScratchError("the recorder cannot be started") }
         return recording
     }

@@ -18,7 +18,7 @@ struct CrashStates {
 
     /// Does `work`, which changes files in `directory`, and records its system calls.
     /// - Parameters:
-    ///   - recorder: if nil, this throws `NotAsked`.
+    ///   - recorder: if nil, this throws `CheckSkipped`.
     ///   - scratchFiles: the names of files to ignore.
     static func record<Value>(
         in directory: String, with recorder: CrashRecorder?, ignoring scratchFiles: [String], _ work: () throws -> Value
@@ -71,7 +71,7 @@ struct CrashStates {
     }
 
     /// Visits the states that a power failure at each call leaves. Synced data is there. Of the rest, some is lost and
-    /// some is torn at a sector: data in any order, but names from the latest on, as with the journal of a file system.
+    /// some is torn at a sector: data in any order, but names from the latest on, as in a journaling file system.
     /// - Parameters:
     ///   - start: the number of calls that had returned at least.
     ///   - most: the number of unsynced writes that are lost or torn one by one at each call.

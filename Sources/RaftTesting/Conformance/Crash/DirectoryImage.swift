@@ -75,7 +75,7 @@ struct DirectoryImage: Hashable, Sendable {
     /// Makes the directory `root`, which must not exist, with these files.
     func write(to root: String) throws(ScratchError) {
         for directory in [root] + directories.map({ "\(root)/\($0)" }) where mkdir(directory, 0o700) != 0 {
-            throw ScratchError("\(directory) cannot be made: \(String(cString: strerror(errno)))")
+            throw ScratchError("\(directory) cannot be created: \(String(cString: strerror(errno)))")
         }
         for (name, bytes) in files { try Self.write(bytes, to: "\(root)/\(name)") }
     }
@@ -96,7 +96,9 @@ struct DirectoryImage: Hashable, Sendable {
 
     private static func write(_ bytes: [UInt8], to path: String) throws(ScratchError) {
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw ScratchError("\(path) cannot be made: \(String(cString: strerror(errno)))") }
+        guard descriptor >= 0 else {
+            throw ScratchError("\(path) cannot be created: \(String(cString: strerror(errno)))")
+        }
         defer { close(descriptor) }
         let isWhole = bytes.withUnsafeBytes { buffer in
             var done = 0

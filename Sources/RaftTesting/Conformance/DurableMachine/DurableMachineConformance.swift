@@ -16,13 +16,14 @@ public struct DurableMachineConformance<Machine: DurableStateMachine>: Sendable 
     public var options: StateMachineConformanceOptions
     let open: @Sendable (String) throws -> Machine
     let command: @Sendable (inout SeededRandom) -> Machine.Command
-    /// Returns a function that compares another machine with the present state of this one.
+    /// Returns a function that compares another state machine with the present state of this one.
     let remember: @Sendable (Machine) -> (Machine) -> String?
 
     /// - Parameters:
-    ///   - open: Opens the machine in a directory, which exists. Called again for copies of it as a crash leaves them.
+    ///   - open: Opens the state machine in a directory, which exists. Called again for copies of it as a crash leaves
+    ///     them.
     ///   - command: Makes a command of any kind that clients propose, from the given source of chance.
-    ///   - state: Returns everything that can be seen of a machine.
+    ///   - state: Returns everything that can be seen of a state machine.
     public init<State: Equatable & SendableMetatype>(
         options: StateMachineConformanceOptions = StateMachineConformanceOptions(),
         open: @escaping @Sendable (_ directory: String) throws -> Machine,
@@ -52,7 +53,7 @@ public struct DurableMachineConformance<Machine: DurableStateMachine>: Sendable 
             of: "durable state machine", seed: options.seed, properties, only: names
         ) { property in
             guard let check = checks.first(where: { $0.property == property }) else { return }
-            // Files are slow, compared with the machine.
+            // Files are slow, compared with the state machine.
             let steps = (0..<max(1, options.commands / 10)).flatMap { number in
                 number % 3 == 2 ? [DurableMachineStep.apply(number), .save] : [.apply(number)]
             }
@@ -84,7 +85,7 @@ public struct DurableMachineConformance<Machine: DurableStateMachine>: Sendable 
     }
 }
 
-/// An operation in the history of a durable machine.
+/// An operation in the history of a durable state machine.
 enum DurableMachineStep: Sendable {
     /// Applies the command with this number.
     case apply(Int)

@@ -2,12 +2,12 @@ import Glibc
 import RaftCore
 import RaftMembership
 
-/// One check of a durable machine in a directory of its own.
+/// One check of a durable state machine in a directory of its own.
 final class DurableMachineTrial<Machine: DurableStateMachine> {
     /// The content of a transaction.
     struct Transaction {
         var state: DurableState
-        /// Compares a machine with the one that was made durable.
+        /// Compares a state machine with the one that was made durable.
         var difference: (Machine) -> String?
     }
 
@@ -37,7 +37,7 @@ final class DurableMachineTrial<Machine: DurableStateMachine> {
         do {
             machine = try suite.open(scratch.path + "/data")
         } catch {
-            throw ConformanceFailure(property, "a new machine cannot be opened: \(error)")
+            throw ConformanceFailure(property, "a new state machine cannot be opened: \(error)")
         }
         saved = Transaction(state: .initial, difference: suite.remember(machine))
     }
@@ -89,7 +89,9 @@ final class DurableMachineTrial<Machine: DurableStateMachine> {
     func restoredCopy(_ steps: [DurableMachineStep]) throws {
         let half = steps.count / 2
         for step in steps[..<half] { try run(step) }
-        guard let view = try machine.snapshot() else { throw NotAsked("the machine takes no snapshots") }
+        guard let view = try machine.snapshot() else {
+            throw CheckSkipped("the state machine does not support snapshots")
+        }
         let body = try view.bytes()
         let expected = suite.remember(machine)
         history.append("take a snapshot")
@@ -111,7 +113,7 @@ final class DurableMachineTrial<Machine: DurableStateMachine> {
         // disappear and take the transaction with it.
         let new = scratch.path + "/new"
         mkdir(new, 0o700)
-        history = ["open a new machine, apply \(commands[0]) and make it durable"]
+        history = ["open a new state machine, apply \(commands[0]) and make it durable"]
         try crash(in: new, isPowerLost) {
             var machine = try suite.open(new)
             _ = try apply(commands[0], to: &machine, at: 1)
@@ -194,7 +196,7 @@ final class DurableMachineTrial<Machine: DurableStateMachine> {
         try DirectoryImage(of: directory, skipping: suite.options.scratchFiles)
     }
 
-    /// Calls `body` with a machine that is opened on a copy of `files`.
+    /// Calls `body` with a state machine that is opened on a copy of `files`.
     private func withMachine<Value>(
         on files: DirectoryImage, _ when: String, _ body: (inout Machine) throws -> Value
     ) throws -> Value {
@@ -205,7 +207,7 @@ final class DurableMachineTrial<Machine: DurableStateMachine> {
         do {
             machine = try suite.open(copy)
         } catch {
-            throw failure("\(when), the machine cannot be opened: \(error)")
+            throw failure("\(when), the state machine cannot be opened: \(error)")
         }
         return try body(&machine)
     }
@@ -219,7 +221,8 @@ final class DurableMachineTrial<Machine: DurableStateMachine> {
         }
     }
 
-    /// Returns the difference between a machine that was just opened and a transaction in words; nil if there is none.
+    /// Returns the difference between a state machine that was just opened and a transaction in words; nil if there is
+    /// none.
     private func difference(of machine: Machine, from transaction: Transaction) throws -> String? {
         let (found, expected) = (try machine.recoverDurableState(), transaction.state)
         guard found != expected else { return transaction.difference(machine) }
@@ -227,7 +230,9 @@ final class DurableMachineTrial<Machine: DurableStateMachine> {
         guard found.applied == expected.applied else {
             return "the applied index is \(found.applied) instead of \(expected.applied)"
         }
-        return "the record has \(found.record.count) other bytes than the \(expected.record.count) that were given"
+        return
+            "the record (\(found.record.count) bytes) differs from the one that was saved (\(expected.record.count) "
+            + "bytes)"
     }
 
     // MARK: Crashes

@@ -8,7 +8,8 @@ extension ConformanceProperty {
     package static let rejectedCommands = ConformanceProperty(
         "rejected-commands", "A command that the cluster rejects is not reported as done.", rules: "W1")
     package static let unknownOutcomes = ConformanceProperty(
-        "unknown-outcomes", "A command whose outcome is unknown is reported so, and is not proposed again.", rules: "W1"
+        "unknown-outcomes", "A command whose outcome is unknown is reported as unknown, and is not proposed again.",
+        rules: "W1"
     )
     package static let gatewayShutdown = ConformanceProperty(
         "shutdown", "The gateway ends when it is asked to shut down, also while clients wait for replies.")

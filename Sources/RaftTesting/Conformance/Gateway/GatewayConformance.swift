@@ -1,7 +1,7 @@
 public import RaftCore
 public import ServiceLifecycle
 
-/// Tests a gateway: a service that speaks a client protocol for a replicated machine.
+/// Tests a gateway: a service that speaks a client protocol for a replicated state machine.
 ///
 /// ```swift
 /// let suite = GatewayConformance(
@@ -26,7 +26,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
     let client: @Sendable (TestEndpoint, Machine.Command) async throws -> GatewayReply<Machine.Output>
 
     /// - Parameters:
-    ///   - machine: A machine to which nothing was applied.
+    ///   - machine: A state machine to which nothing was applied.
     ///   - command: Makes a command that the gateway's protocol can express, from the given source of chance.
     ///   - gateway: Makes the gateway, which must listen at the endpoint.
     ///   - client: Connects to the endpoint, sends a command in the gateway's protocol, and returns the reply. Throws

@@ -36,7 +36,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         do {
             service = try await suite.gateway(endpoint, cluster)
         } catch {
-            throw ConformanceFailure(property, "the gateway cannot be made: \(error)")
+            throw ConformanceFailure(property, "the gateway cannot be created: \(error)")
         }
         group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
@@ -82,8 +82,8 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     private func requireRunning() throws {
         switch ending.value {
         case nil: break
-        case .success: throw failure("the service has ended by itself")
-        case .failure(let error): throw failure("the service has ended by itself: \(error)")
+        case .success: throw failure("the service returned unexpectedly")
+        case .failure(let error): throw failure("the service returned unexpectedly: \(error)")
         }
     }
 
@@ -165,7 +165,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         let calls = cluster.calls[start...]
         guard let call = calls.last else { throw failure("the cluster did not get the command; the reply is \(reply)") }
         guard call.command == (try? Machine.encoded(command)) ?? [] else {
-            throw failure("the cluster got another command than the client has sent")
+            throw failure("the cluster got a different command from the one that the client sent")
         }
         let applied = calls.count {
             if case .failure(let error) = $0.result { error.outcome != .rejected } else { true }

@@ -4,7 +4,7 @@ extension ConformanceProperty {
     package static let commandCodec = ConformanceProperty(
         "command-codec", "A command that is encoded and decoded has the same bytes again, wherever they lie in memory.")
     package static let decoding = ConformanceProperty(
-        "decoding", "The result of decoding a command depends on its bytes alone. No bytes crash the decoder.",
+        "decoding", "The result of decoding a command depends on its bytes alone. No input crashes the decoder.",
         rules: "C7")
     package static let equalOutputs = ConformanceProperty(
         "equal-outputs", "The same commands give the same outputs on every node.")
@@ -15,9 +15,9 @@ extension ConformanceProperty {
     package static let throughTheLog = ConformanceProperty(
         "through-the-log", "A command has the same effect after it was encoded and decoded.")
     package static let copiesStay = ConformanceProperty(
-        "copies-stay", "A copy of the machine does not change when the machine goes on.")
+        "copies-stay", "A copy does not change when the original state machine applies more commands.")
     package static let originalsStay = ConformanceProperty(
-        "originals-stay", "The machine does not change when a copy of it goes on.")
+        "originals-stay", "The state machine does not change when a copy of it applies more commands.")
     package static let refusedChangesNothing = ConformanceProperty(
         "refused-changes-nothing", "A refused command changes nothing.")
     package static let skipping = ConformanceProperty(
@@ -25,17 +25,18 @@ extension ConformanceProperty {
     package static let answers = ConformanceProperty(
         "answers", "A query changes nothing, and has the same answer when it is repeated.")
     package static let queryDecoding = ConformanceProperty(
-        "query-decoding", "The answer to a query depends on its bytes and the state alone. No bytes crash the decoder.")
+        "query-decoding",
+        "The answer to a query depends on its bytes and the state alone. No input crashes the decoder.")
     package static let readersBeside = ConformanceProperty(
-        "readers-beside", "Another thread can read a copy of the machine while the machine goes on.")
+        "readers-beside", "Another thread can read a copy while the original state machine applies more commands.")
     package static let equalViews = ConformanceProperty(
-        "equal-views", "Snapshots of machines that applied the same commands have the same bytes.")
+        "equal-views", "Snapshots of state machines that applied the same commands have the same bytes.")
     package static let viewsStay = ConformanceProperty(
-        "views-stay", "A snapshot does not change when the machine goes on, also while another thread writes it.")
+        "views-stay", "A snapshot does not change with later commands, even while another thread writes it.")
     package static let restoring = ConformanceProperty(
-        "restoring", "Restoring replaces the whole state, and the restored machine goes on like the original.")
+        "restoring", "Restoring replaces the whole state, and the restored state machine behaves like the original.")
     package static let damagedViews = ConformanceProperty(
-        "damaged-views", "A snapshot that is cut short, too long or unreadable is refused. No bytes crash the machine.")
+        "damaged-views", "A truncated, overlong or unreadable snapshot is refused. No input crashes the state machine.")
     package static let formerOutputs = ConformanceProperty(
         "former-outputs", "Until the new version is in use, a command has the same output as in the former release.",
         rules: "C10")

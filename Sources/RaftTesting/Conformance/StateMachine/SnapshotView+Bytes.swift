@@ -4,7 +4,7 @@ extension SnapshotView {
     /// Returns everything that the view writes.
     /// - Parameters:
     ///   - pieceSize: the number of bytes that the sink collects before it passes them on.
-    ///   - version: the version of the machine that is in use. By default the latest one is.
+    ///   - version: the version of the state machine that is in use. By default the latest one is.
     package func bytes(pieceSize: Int = 256 << 10, version: Int = .max) throws -> [UInt8] {
         var bytes: [UInt8] = []
         let sink = SnapshotSink(pieceSize: pieceSize, version: version) { bytes.append(contentsOf: $0) }

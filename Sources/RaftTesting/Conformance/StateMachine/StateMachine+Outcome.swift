@@ -5,7 +5,7 @@ extension StateMachine {
     typealias Outcome = Result<Output, CommandRefused>
 
     /// Applies a command and returns a refusal as a value.
-    /// - Throws: any other error of the machine.
+    /// - Throws: any other error of the state machine.
     mutating func outcome(of command: Command) throws -> Outcome {
         do {
             return .success(try apply(command))

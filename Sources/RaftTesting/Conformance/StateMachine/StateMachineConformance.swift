@@ -9,28 +9,29 @@ public import RaftCore
 /// try await suite.check().requireConformance()
 /// ```
 ///
-/// The suite compares machines that were made separately. Sets and dictionaries that were made separately differ in
-/// their order, so a machine that depends on this order is found. Differences between processors, or between releases
-/// of Swift, cannot be found in one process. A decoder that crashes ends the test process: this too is a finding.
+/// The suite compares state machines that were made separately. Sets and dictionaries that were made separately differ
+/// in their order, so a state machine that depends on this order is found. Differences between processors, or between
+/// releases of Swift, cannot be found in one process. A decoder that crashes ends the test process: this too is a
+/// finding.
 public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     /// The number of commands, and other settings.
     public var options: StateMachineConformanceOptions
-    /// Makes a machine whose latest version is in use.
+    /// Makes a state machine whose latest version is in use.
     let make: @Sendable () -> Machine
-    /// Makes a machine to which nothing was applied, not even a configuration.
+    /// Makes a state machine to which nothing was applied, not even a configuration.
     let makeFirst: @Sendable () -> Machine
     private(set) var former: FormerRelease?
     let command: @Sendable (inout SeededRandom) -> Machine.Command
     let queries: [[UInt8]]
-    /// Returns the difference between two machines in words; nil if there is none.
+    /// Returns the difference between two state machines in words; nil if there is none.
     let difference: @Sendable (Machine, Machine) -> String?
 
     /// - Parameters:
-    ///   - make: Makes a machine to which nothing was applied.
+    ///   - make: Makes a state machine to which nothing was applied.
     ///   - command: Makes a command of any kind that clients propose, also one that is refused. It uses no other source
     ///     of chance than the given one.
-    ///   - queries: Queries of every kind. Without any, the properties of queries are not asked.
-    ///   - state: Returns everything that can be seen of a machine.
+    ///   - queries: Queries of every kind. Without any, the properties of queries are skipped.
+    ///   - state: Returns everything that can be seen of a state machine.
     public init<State: Equatable & SendableMetatype>(
         options: StateMachineConformanceOptions = StateMachineConformanceOptions(),
         make: @escaping @Sendable () -> Machine,
@@ -56,11 +57,11 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
         }
     }
 
-    /// Returns the same suite that also runs a former release of the machine beside this one, as a rolling upgrade does
-    /// (rule C10).
+    /// Returns the same suite that also runs a former release of the state machine beside this one, as a rolling
+    /// upgrade does (rule C10).
     ///
-    /// Keep the source of the machine of your last release in your tests, under another name.
-    /// - Parameter former: Makes a machine of the former release to which nothing was applied.
+    /// Keep the source of the state machine of your last release in your tests, under another name.
+    /// - Parameter former: Makes a state machine of the former release to which nothing was applied.
     public func upgrading<Former: StateMachine>(from former: @escaping @Sendable () -> Former) -> Self {
         var suite = self
         suite.former = FormerRelease(former)
@@ -134,10 +135,10 @@ public struct StateMachineConformanceOptions: Sendable {
     /// The number of byte strings that are decoded for each history.
     public var decodings = 400
 
-    // MARK: For durable machines
+    // MARK: For durable state machines
 
     /// Records system calls, so that the suite can cut the power at each of them, and let each of them fail. The
-    /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are not asked.
+    /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are skipped.
     public var recorder: CrashRecorder?
     /// The names of files whose content means nothing after the process has ended, such as a lock file.
     public var scratchFiles: [String] = []

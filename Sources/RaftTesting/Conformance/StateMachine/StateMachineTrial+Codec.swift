@@ -5,7 +5,7 @@ extension StateMachineTrial {
         for (position, command) in loggedCommands().enumerated() {
             let bytes = try Machine.encoded(command)
             guard try Machine.encoded(command) == bytes else {
-                throw failure("\(command) is encoded to other bytes a second time")
+                throw failure("\(command) is encoded differently the second time")
             }
             let decoded: Machine.Command
             do {
@@ -34,7 +34,7 @@ extension StateMachineTrial {
             let first = outcome(bytes, at: 0)
             for offset in [0, 1, 2, 4, 7] where outcome(bytes, at: offset) != first {
                 throw failure(
-                    "decoding the same \(bytes.count) bytes had another result a second time",
+                    "decoding the same \(bytes.count) bytes gave a different result the second time",
                     history: [
                         "decode a command from the bytes \(bytes)", "decode it again, \(offset) bytes further on",
                     ])
@@ -75,7 +75,7 @@ extension StateMachineTrial {
         for _ in 0..<suite.options.decodings {
             let bytes = damaged(queries)
             guard answer(to: bytes, from: machine) == answer(to: bytes, from: machine) else {
-                throw failure("a query of the bytes \(bytes) had another answer a second time")
+                throw failure("a query of the bytes \(bytes) got a different answer the second time")
             }
         }
     }

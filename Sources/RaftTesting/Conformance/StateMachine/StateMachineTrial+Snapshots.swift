@@ -5,12 +5,12 @@ extension StateMachineTrial {
         let views = try (0..<3).map { _ in try view(of: machine(after: loggedCommands())) }
         let bytes = try views[0].bytes()
         guard try views[0].bytes() == bytes else {
-            throw failure("a snapshot was written with other bytes a second time")
+            throw failure("writing the same snapshot twice gave different bytes")
         }
         for view in views.dropFirst() {
             let other = try view.bytes()
             guard other == bytes else {
-                throw failure("the snapshots of two machines differ \(place(other, bytes))")
+                throw failure("the snapshots of two state machines differ \(place(other, bytes))")
             }
         }
     }
@@ -19,7 +19,7 @@ extension StateMachineTrial {
         let commands = loggedCommands()
         let half = commands.count / 2
         var machine = try machine(after: commands[..<half])
-        // One is written before the machine goes on, one meanwhile, one afterwards.
+        // One is written before the state machine goes on, one meanwhile, one afterwards.
         let bytes = try view(of: machine).bytes()
         let beside = try view(of: machine)
         let later = try view(of: machine)
@@ -27,7 +27,7 @@ extension StateMachineTrial {
         let writer = CheckThread {
             do {
                 for _ in 0..<3 {
-                    if try beside.bytes() != bytes { found.value = "it has other bytes" }
+                    if try beside.bytes() != bytes { found.value = "its bytes differ" }
                 }
             } catch {
                 found.value = "\(error)"
@@ -37,13 +37,14 @@ extension StateMachineTrial {
         writer.join()
         if let problem = found.value {
             throw failure(
-                "a snapshot that was taken after command \(half) was written while the machine went on: \(problem)"
+                "a snapshot that was taken after command \(half) was written while more commands were applied: "
+                    + "\(problem)"
             )
         }
         let now = try later.bytes()
         guard now == bytes else {
             throw failure(
-                "a snapshot that was taken after command \(half) changed with the machine \(place(now, bytes))")
+                "a snapshot that was taken after command \(half) changed with the state machine \(place(now, bytes))")
         }
     }
 
@@ -54,10 +55,12 @@ extension StateMachineTrial {
             let original = try machine(after: commands[..<cut])
             let body = try view(of: original).bytes()
             guard try view(of: original).bytes(pieceSize: 1) == body else {
-                throw failure("a snapshot has other bytes when it is written in small pieces")
+                throw failure("a snapshot has different bytes when it is written in small pieces")
             }
-            // Restored are a new machine and one that has applied other commands.
-            for (name, others, pieceSize) in [("a new machine", [], Int.max), ("a used machine", commands[cut...], 7)] {
+            // Restored are a new state machine and one that has applied other commands.
+            for (name, others, pieceSize) in [
+                ("a new state machine", [], Int.max), ("a used state machine", commands[cut...], 7),
+            ] {
                 let before = try machine(after: others)
                 var restored = before
                 let source = SnapshotSource(body, pieceSize: pieceSize)
@@ -71,13 +74,13 @@ extension StateMachineTrial {
                 }
                 try compare(restored, with: original, after: commands[cut...], "\(name), restored to command \(cut),")
                 if let difference = suite.difference(before, try machine(after: others)) {
-                    throw failure("a machine changed when a copy of it was restored: \(difference)")
+                    throw failure("a state machine changed when a copy of it was restored: \(difference)")
                 }
             }
         }
     }
 
-    /// Checks that a restored machine equals the original at once, with every further command, and after them.
+    /// Checks that a restored state machine equals the original at once, with every further command, and after them.
     private func compare(
         _ restored: Machine, with original: Machine, after commands: ArraySlice<Machine.Command>, _ name: String
     ) throws {
@@ -88,7 +91,7 @@ extension StateMachineTrial {
             }
             let (one, other) = (try view(of: original).bytes(), try view(of: restored).bytes())
             guard one == other else {
-                throw failure("\(name) has another snapshot than the original \(when), \(place(other, one))")
+                throw failure("\(name) has a different snapshot from the original \(when), \(place(other, one))")
             }
         }
         try compareStates("at once")
@@ -109,7 +112,7 @@ extension StateMachineTrial {
             }
             var machine = suite.make()
             guard (try? machine.restore(from: SnapshotSource(body, failingAfter: count))) == nil else {
-                throw failure("a machine was restored, though its snapshot cannot be read from byte \(count) on")
+                throw failure("a state machine was restored, though its snapshot cannot be read from byte \(count) on")
             }
         }
         guard case .failure = outcome(of: body + [0]) else {
@@ -120,7 +123,7 @@ extension StateMachineTrial {
             let bytes = damaged([body])
             let first = outcome(of: bytes)
             guard outcome(of: bytes, pieceSize: 1) == first else {
-                throw failure("restoring from the same \(bytes.count) bytes had another result a second time")
+                throw failure("restoring from the same \(bytes.count) bytes gave a different result the second time")
             }
         }
     }
@@ -132,7 +135,7 @@ extension StateMachineTrial {
         return Array(0..<256) + inside + Array((body.count - 128)..<body.count)
     }
 
-    /// Returns the snapshot of a machine that was restored from `body`, or the text of the error.
+    /// Returns the snapshot of a state machine that was restored from `body`, or the text of the error.
     private func outcome(of body: [UInt8], pieceSize: Int = .max) -> Result<[UInt8], ErrorText> {
         Result {
             var machine = suite.make()
@@ -141,11 +144,11 @@ extension StateMachineTrial {
         }.mapError { ErrorText("\($0)") }
     }
 
-    /// - Throws: `NotAsked` if the machine takes no snapshots.
+    /// - Throws: `CheckSkipped` if the state machine does not support snapshots.
     private func view(of machine: Machine) throws -> any SnapshotView {
         if let view = try machine.snapshot() { return view }
-        if try suite.make().snapshot() == nil { throw NotAsked("the machine takes no snapshots") }
-        throw failure("the machine takes a snapshot at first, but not after these commands")
+        if try suite.make().snapshot() == nil { throw CheckSkipped("the state machine does not support snapshots") }
+        throw failure("the state machine takes a snapshot at first, but not after these commands")
     }
 
     /// Returns where two bodies differ, in words.

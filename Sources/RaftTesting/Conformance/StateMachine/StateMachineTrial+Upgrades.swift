@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMembership
 
-/// A former release of the machine under test.
+/// A former release of the state machine under test.
 struct FormerRelease: Sendable {
     let make: @Sendable () -> any StateMachine
     let version: Int
@@ -83,16 +83,16 @@ extension StateMachineTrial {
             let one = try new.outcome(of: bytes, in: Machine.version)
             let other = try newCopy.outcome(of: bytes, in: Machine.version)
             guard one == other else {
-                throw failure("\(command) gave \(one), and \(other) on a machine that has read a former snapshot")
+                throw failure("\(command) gave \(one), and \(other) on a state machine that has read a former snapshot")
             }
         }
         if let difference = suite.difference(new, newCopy) {
-            throw failure("a machine that has read a former snapshot differs: \(difference)")
+            throw failure("a state machine that has read a former snapshot differs: \(difference)")
         }
     }
 
     private func former() throws -> FormerRelease {
-        guard let former = suite.former else { throw NotAsked("the suite was given no former release") }
+        guard let former = suite.former else { throw CheckSkipped("the suite was given no former release") }
         return former
     }
 
@@ -112,7 +112,9 @@ extension StateMachineTrial {
     }
 
     private func body(of machine: some StateMachine, in version: Int) throws -> [UInt8] {
-        guard let view = try machine.snapshot() else { throw NotAsked("the machine takes no snapshots") }
+        guard let view = try machine.snapshot() else {
+            throw CheckSkipped("the state machine does not support snapshots")
+        }
         return try view.bytes(version: version)
     }
 }

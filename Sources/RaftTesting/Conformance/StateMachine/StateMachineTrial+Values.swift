@@ -5,7 +5,7 @@ extension StateMachineTrial {
     func refusals() throws { _ = try machine(after: commands()) }
 
     func equalOutputs() throws {
-        // One machine after the other, so that the time and what happened before differ.
+        // One state machine after the other, so that the time and what happened before differ.
         var first = suite.make()
         let original = commands()
         let outcomes = try original.map { try apply($0, to: &first) }
@@ -15,7 +15,8 @@ extension StateMachineTrial {
                 let outcome = try apply(command, to: &other)
                 guard Machine.areEqual(outcome, outcomes[position]) else {
                     throw failure(
-                        "\(original[position]) gave \(outcomes[position]) on one machine and \(outcome) on another"
+                        "\(original[position]) gave \(outcomes[position]) on one state machine and \(outcome) on "
+                            + "another"
                             + usualCauses)
                 }
             }
@@ -26,7 +27,7 @@ extension StateMachineTrial {
         let one = try machine(after: commands())
         for _ in 0..<2 {
             if let difference = suite.difference(one, try machine(after: commands())) {
-                throw failure("two machines that applied the same commands differ: \(difference)\(usualCauses)")
+                throw failure("two state machines that applied the same commands differ: \(difference)\(usualCauses)")
             }
         }
     }
@@ -44,13 +45,13 @@ extension StateMachineTrial {
                 let (first, second) = (answer(to: query, from: one), answer(to: query, from: other))
                 guard first != second else { continue }
                 throw failure(
-                    "\(text(of: query)) gave \(text(of: first)) on one machine and \(text(of: second)) on another"
+                    "\(text(of: query)) gave \(text(of: first)) on one state machine and \(text(of: second)) on another"
                         + usualCauses)
             }
         }
     }
 
-    /// The usual reasons for a difference between machines, as the end of a message.
+    /// The usual reasons for a difference between state machines, as the end of a message.
     private var usualCauses: String {
         "; usual causes are the order of a dictionary or a set, the time, and random numbers"
     }
@@ -104,7 +105,7 @@ extension StateMachineTrial {
         let copy = machine
         for command in commands[half...] { _ = try apply(command, to: &machine) }
         if let difference = suite.difference(copy, try self.machine(after: commands[..<half])) {
-            throw failure("a copy that was made after command \(half) changed with the machine: \(difference)")
+            throw failure("a copy that was made after command \(half) changed with the state machine: \(difference)")
         }
     }
 
@@ -115,7 +116,7 @@ extension StateMachineTrial {
         var copy = machine
         for command in commands[half...] { _ = try apply(command, to: &copy) }
         if let difference = suite.difference(machine, try self.machine(after: commands[..<half])) {
-            throw failure("the machine changed with a copy that was made after command \(half): \(difference)")
+            throw failure("the state machine changed with a copy that was made after command \(half): \(difference)")
         }
     }
 
@@ -146,12 +147,13 @@ extension StateMachineTrial {
         for (position, command) in commands().enumerated() {
             if position.isMultiple(of: 10) {
                 for query in queries where answer(to: query, from: asked) != answer(to: query, from: asked) {
-                    throw failure("the same query had another answer a second time, before command \(position + 1)")
+                    throw failure(
+                        "the same query got a different answer the second time, before command \(position + 1)")
                 }
             }
             let (one, other) = (try apply(command, to: &asked), try apply(command, to: &silent))
             guard Machine.areEqual(one, other) else {
-                throw failure("\(command) gave \(one), and \(other) on a machine that was not queried before")
+                throw failure("\(command) gave \(one), and \(other) on a state machine that was not queried before")
             }
         }
         if let difference = suite.difference(asked, silent) {
@@ -176,7 +178,7 @@ extension StateMachineTrial {
         for command in commands[half...] { _ = try apply(command, to: &machine) }
         reader.join()
         if let difference = found.value {
-            throw failure("a copy that another thread read changed with the machine: \(difference)")
+            throw failure("a copy that another thread read changed with the state machine: \(difference)")
         }
     }
 }

@@ -45,7 +45,7 @@ struct StateMachineTrial<Machine: StateMachine> {
         }
     }
 
-    /// Makes a machine that has applied `commands`.
+    /// Makes a state machine that has applied `commands`.
     func machine(after commands: some Sequence<Machine.Command>) throws -> Machine {
         var machine = suite.make()
         for command in commands { _ = try apply(command, to: &machine) }
@@ -62,10 +62,10 @@ struct StateMachineTrial<Machine: StateMachine> {
     }
 
     /// Returns the encoded queries.
-    /// - Throws: `NotAsked` if there are none.
+    /// - Throws: `CheckSkipped` if there are none.
     func queries() throws -> [[UInt8]] {
-        if Machine.Query.self == Never.self { throw NotAsked("the machine answers no queries") }
-        if suite.queries.isEmpty { throw NotAsked("the suite was given no queries") }
+        if Machine.Query.self == Never.self { throw CheckSkipped("the state machine answers no queries") }
+        if suite.queries.isEmpty { throw CheckSkipped("the suite was given no queries") }
         return suite.queries
     }
 }

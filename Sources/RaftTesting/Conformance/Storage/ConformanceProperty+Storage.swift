@@ -17,9 +17,10 @@ extension ConformanceProperty {
     package static let configurations = ConformanceProperty(
         "configurations", "The recovered configurations are those in the log, oldest first.", rules: "M2")
     package static let partsInOrder = ConformanceProperty(
-        "parts-in-order", "A batch works in this order: truncation, entries, snapshot, purge, hard state.", rules: "L7")
+        "parts-in-order", "A batch is applied in this order: truncation, entries, snapshot, purge, hard state.",
+        rules: "L7")
     package static let batchesInOrder = ConformanceProperty(
-        "batches-in-order", "The batches of one commit work in their order.", rules: "L7")
+        "batches-in-order", "The batches of one commit are applied in order.", rules: "L7")
     package static let groupsApart = ConformanceProperty(
         "groups-apart", "A batch of one group does not change any other group.")
 
@@ -80,17 +81,18 @@ extension ConformanceProperty {
     package static let close = ConformanceProperty(
         "close", "Closing closes every file, and opening again finds everything.")
     package static let damage = ConformanceProperty(
-        "damage", "A changed byte in the files never leads to other data: it is reported, at the latest by recover.",
+        "damage", "A changed byte in the files never leads to wrong data: it is reported, at the latest by recover.",
         rules: "D3")
 
     // MARK: Crashes
 
     package static let killedAtAnyCall = ConformanceProperty(
-        "killed-at-any-call", "A process that is killed at any system call leaves a commit whole or not at all.",
+        "killed-at-any-call", "A process that is killed at any system call leaves all of a commit or none of it.",
         rules: "L7")
     package static let powerLostAtAnyCall = ConformanceProperty(
         "power-lost-at-any-call",
-        "A power failure at any system call leaves a commit whole or not at all, and loses none that has returned.",
+        "A power failure at any system call leaves all of a commit or none of it, and loses no commit that has "
+            + "returned.",
         rules: "D1", "L7")
     package static let powerLostAfterKill = ConformanceProperty(
         "power-lost-after-kill", "What a storage finds after a killed process does not disappear in a power failure.",
@@ -109,10 +111,10 @@ extension ConformanceProperty {
         rules: "D2")
     package static let snapshotFailures = ConformanceProperty(
         "snapshot-failures",
-        "The body of a snapshot that met a failed call cannot be opened, but can be written again.",
+        "After a failed system call, the body of a snapshot cannot be opened, but can be written again.",
         rules: "D2")
     package static let fullDisk = ConformanceProperty(
-        "full-disk", "A commit for which the disk has no room throws 'full' and is kept whole or not at all.")
+        "full-disk", "A commit for which the disk has no room throws 'full', and all of it or none of it is kept.")
     package static let reserve = ConformanceProperty(
         "reserve", "A full disk refuses entries before they are written, and accepts hard states and purges.",
         rules: "D4")

@@ -87,7 +87,7 @@ final class ReadingBesideCommits: Sendable {
         do {
             let found = try storage.entries(of: .first, in: index..<1201, maxBytes: 2000)
             guard !found.isEmpty, found.firstIndex == index, found == all.slice(from: index, maxCount: found.count)
-            else { return "entries from \(index) on have other bytes than were committed" }
+            else { return "entries from \(index) on differ from what was committed" }
             return nil
         } catch let error as StorageError where error.code == .missing {
             if index <= progress.withLock({ $0.purging }) { return nil }

@@ -14,7 +14,7 @@ public struct StorageConformanceOptions: Sendable {
     /// D4).
     public var keepsReserve = false
     /// Records system calls, so that the suite can crash the storage at each of them, and let each of them fail. The
-    /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are not asked.
+    /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are skipped.
     public var recorder: CrashRecorder?
     /// The names of files whose content means nothing after the process has ended, such as a lock file. They are left
     /// out of crashes and damage.

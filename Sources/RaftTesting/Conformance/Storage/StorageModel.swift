@@ -71,8 +71,9 @@ extension StorageModel {
             }
             if found.terms != wanted.terms { return "the terms of group \(group) are \(found.terms.runs)" }
             if found.configurations != wanted.configurations {
-                return "the configurations of group \(group) are at \(found.configurations.map(\.id)) instead of "
-                    + "\(wanted.configurations.map(\.id)), or others"
+                return
+                    "the configurations of group \(group) are at \(found.configurations.map(\.id)) instead of "
+                    + "\(wanted.configurations.map(\.id)), or their content differs"
             }
             if let difference = try differenceOfSnapshot(found.snapshot, from: storage, group) { return difference }
             if let difference = try differenceOfEntries(from: storage, group) { return difference }
@@ -86,7 +87,7 @@ extension StorageModel {
         func text(_ snapshot: Snapshot?) -> String { snapshot.map { "(\($0.id))" } ?? "none" }
         let wanted = self[group].snapshot
         guard found == wanted else {
-            return "group \(group) has the snapshot \(text(found)) instead of \(text(wanted)), or one of other content"
+            return "group \(group) has the snapshot \(text(found)) instead of \(text(wanted)), or its content differs"
         }
         guard let wanted else { return nil }
         guard let body = try storage.snapshots?.open(wanted.id, of: group) else { return "there are no bodies" }
@@ -97,7 +98,7 @@ extension StorageModel {
             bytes += piece
         }
         guard bytes == StorageSamples.body(of: wanted.id) else {
-            return "the body of snapshot \(wanted.id) of group \(group) has other bytes than were written"
+            return "the body of snapshot \(wanted.id) of group \(group) differs from what was written"
         }
         return nil
     }
@@ -114,7 +115,7 @@ extension StorageModel {
                 let index = next + position
                 let entry = wanted.entries[index - wanted.base.index - 1]
                 guard found.slice(from: index, maxCount: 1) == entry else {
-                    return "entry \(index) of group \(group) has other bytes than were committed"
+                    return "entry \(index) of group \(group) differs from what was committed"
                 }
             }
             next = found.lastIndex.next

@@ -104,7 +104,7 @@ extension StorageTrial {
                 served.append(group)
             }
             for state in states where try state.difference(from: storage, groups: groups) == nil { return }
-            throw failure("\(what): other data was served")
+            throw failure("\(what): wrong data was served")
         } catch let error as StorageError {
             guard let first = served.first else { return }
             throw failure("\(what): group \(first) was served before the damage was found: \(error)")
@@ -144,10 +144,10 @@ extension StorageTrial {
             for state in states where try state.difference(from: storage, groups: StorageSamples.groups) == nil {
                 return
             }
-            throw failure("\(damage), other data was served: \(difference)")
+            throw failure("\(damage), wrong data was served: \(difference)")
         } catch let error as StorageError {
             guard [.damaged, .tooNew, .foreign].contains(error.code) else {
-                throw failure("\(damage), it threw an error that does not say so: \(error)")
+                throw failure("\(damage), it threw an error that does not report damage: \(error)")
             }
             guard !isRecovered else {
                 throw failure("\(damage), recover did not report it, but a later call did: \(error)")

@@ -34,7 +34,7 @@ extension StorageTrial {
         try commitAndCheck("truncating at a batch", StorageBatch(group: .first, truncateAfter: 10))
         try commitAndCheck("truncating after the end", StorageBatch(group: .first, truncateAfter: 10))
         try commitAndCheck(
-            "others in the place of what was truncated",
+            "replacing the truncated entries",
             StorageBatch(group: .first, entries: Samples.commands(11, 4, term: 3, size: 77)))
         try commitAndCheck("truncating everything", StorageBatch(group: .first, truncateAfter: 0))
         try commitAndCheck("starting again", StorageBatch(group: .first, entries: Samples.commands(1, 2, term: 9)))

@@ -28,7 +28,7 @@ extension StorageTrial {
                     )
                 }
                 guard found == all.slice(from: lower, maxCount: found.count) else {
-                    throw failure("entries in \(lower)..<\(upper) have other bytes than were committed")
+                    throw failure("entries in \(lower)..<\(upper) differ from what was committed")
                 }
             }
             try reopen()
@@ -54,7 +54,7 @@ extension StorageTrial {
                         "reading at most \(limit) bytes from entry \(lower) on returned \(found.byteCount) bytes")
                 }
                 guard found == all.slice(from: lower, maxCount: found.count) else {
-                    throw failure("entries from \(lower) on have other bytes than were committed")
+                    throw failure("entries from \(lower) on differ from what was committed")
                 }
             }
         }

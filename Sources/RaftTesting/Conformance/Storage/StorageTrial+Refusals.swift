@@ -68,7 +68,7 @@ extension StorageTrial {
     func oneOpener() throws {
         try requireFiles()
         guard options.locksDirectory else {
-            throw NotAsked("the options say that a directory may be opened more than once")
+            throw CheckSkipped("the options say that a directory may be opened more than once")
         }
         try commit(StorageBatch(group: .first, entries: Samples.commands(1, 3)))
         try expect(.locked, from: "opening a directory that is open") { try openStorage(directory).close() }

@@ -4,7 +4,7 @@ import RaftMembership
 extension StorageTrial {
     /// Writes entries to a full disk until they are refused, and then what the reserve is for.
     func reserve() throws {
-        guard options.keepsReserve else { throw NotAsked("the options say that the storage keeps no reserve") }
+        guard options.keepsReserve else { throw CheckSkipped("the options say that the storage keeps no reserve") }
         try requireRecorder()
         try commit(
             StorageBatch(

@@ -68,8 +68,8 @@ extension StorageTrial {
         try expectSuperseded(first)
     }
 
-    /// Checks that the body of a former snapshot is gone. A storage with a journal removes it only after it has copied
-    /// the commit, which a question about room makes it do.
+    /// Checks that the body of a former snapshot is gone. A storage with a write-ahead log removes it only after it has
+    /// copied the commit, which a question about room makes it do.
     private func expectSuperseded(_ snapshot: Snapshot) throws {
         _ = try storage.hasRoom(forEntries: 0)
         try expectMissing(snapshot, "that a later one replaced")

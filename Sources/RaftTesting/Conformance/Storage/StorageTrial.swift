@@ -67,15 +67,15 @@ final class StorageTrial {
 
     // MARK: Abilities
 
-    /// - Throws: `NotAsked` if the storage keeps no files.
+    /// - Throws: `CheckSkipped` if the storage keeps no files.
     func requireFiles() throws {
-        if !options.keepsFiles { throw NotAsked("the options say that the storage keeps no files") }
+        if !options.keepsFiles { throw CheckSkipped("the options say that the storage keeps no files") }
     }
 
-    /// - Throws: `NotAsked` if system calls cannot be recorded.
+    /// - Throws: `CheckSkipped` if system calls cannot be recorded.
     func requireRecorder() throws {
         try requireFiles()
-        if options.recorder == nil { throw NotAsked(CrashRecorder.isMissing) }
+        if options.recorder == nil { throw CheckSkipped(CrashRecorder.isMissing) }
     }
 
     // MARK: Operations

@@ -4,9 +4,10 @@ extension ConformanceProperty {
     package static let connectedTold = ConformanceProperty(
         "connected-told", "Both ends learn of a connection: the other member and the addresses for its clients.")
     package static let wayBack = ConformanceProperty(
-        "way-back", "A node can answer a member that it was not told of, over the connection that this member made.")
+        "way-back",
+        "A node can answer a member that is not in its list of peers, over the connection that this member made.")
     package static let bothDirections = ConformanceProperty(
-        "both-directions", "Two nodes that were both told of the other reach each other.")
+        "both-directions", "Two nodes that list each other as peers reach each other.")
     package static let disconnectedTold = ConformanceProperty(
         "disconnected-told", "A node learns that a peer has gone.")
     package static let reconnects = ConformanceProperty(
@@ -25,7 +26,7 @@ extension ConformanceProperty {
     package static let flush = ConformanceProperty(
         "flush", "One flush sends everything that was queued before, to every peer.")
     package static let absentPeers = ConformanceProperty(
-        "absent-peers", "Messages to a peer that is not there neither block nor fill the memory.", rules: "N4")
+        "absent-peers", "Messages to a peer that is down neither block nor fill the memory.", rules: "N4")
 
     // MARK: Identity
 
@@ -40,7 +41,7 @@ extension ConformanceProperty {
     package static let formationOnly = ConformanceProperty(
         "formation-only", "Only formation messages pass between nodes that do not share a cluster yet.", rules: "M9")
     package static let objections = ConformanceProperty(
-        "objections", "The receiver learns the run of each peer, and can refuse its connection.", rules: "M10")
+        "objections", "The receiver learns the process run of each peer, and can refuse its connection.", rules: "M10")
     package static let updateIdentity = ConformanceProperty(
         "update-identity", "After a change of identity a node proves the new one.", rules: "M9")
 

@@ -75,7 +75,7 @@ final class TransportTrial: Sendable {
                     versions: Versions(machine: Int(id.rawValue), features: 5)),
                 addToHistory: { self.addToHistory($0) })
         } catch {
-            throw failure("the transport of node \(id) cannot be made: \(error)")
+            throw failure("the transport of node \(id) cannot be created: \(error)")
         }
     }
 
@@ -105,7 +105,7 @@ final class TransportTrial: Sendable {
     /// - Parameter event: what is waited for, as in "a message from node 1".
     func wait(for event: @autoclosure () -> String, _ condition: () async -> Bool) async throws {
         guard await RaftTesting.wait(atMost: options.timeout, for: condition) else {
-            throw failure("waited \(options.timeout) in vain for \(event())")
+            throw failure("timed out after \(options.timeout) waiting for \(event())")
         }
     }
 

@@ -1,8 +1,8 @@
 import RaftCore
 import RaftProof
 
-/// The key-value machine of scenarios. It is cheap enough to run inline, and its `Codable` conformance provides its
-/// snapshots.
+/// The key-value state machine of scenarios. It is cheap enough to run inline, and its `Codable` conformance provides
+/// its snapshots.
 struct ScenarioMachine: StateMachine, Codable {
     private(set) var values: [String: String] = [:]
 

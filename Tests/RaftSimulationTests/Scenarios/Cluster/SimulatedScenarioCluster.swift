@@ -207,7 +207,7 @@ final class SimulatedScenarioCluster: ScenarioCluster {
     private func step(_ what: String, before end: UInt64) throws {
         guard now < end else {
             throw ScenarioFailure(
-                .overdue, "waited \(timeout / 1_000_000) simulated ms in vain: \(what); \(core.summary)")
+                .overdue, "timed out after \(timeout / 1_000_000) simulated ms: \(what); \(core.summary)")
         }
         try run(for: 5_000_000)
     }
