@@ -89,30 +89,17 @@ struct Forwarding {
 }
 
 extension Driver {
-    /// Forwards proposals that the engine has refused because this node does not lead, and fails the others. Also fails
-    /// them if this node would not apply their entries soon (rule W9).
-    func forwardOrFail(_ proposals: ArraySlice<Proposal>, _ why: Rejection) {
-        let mayForward =
-            switch why {
-            case .notLeader, .transferring: failure == nil && engine.appliesSoon
-            default: false
-            }
+    /// Forwards the proposals that may go to another leader, and returns the others (rule W9).
+    func forward(_ proposals: [Proposal]) -> [Proposal] {
         // After one refusal all later commands are refused, also smaller ones, so that a batch has no gap.
-        var refusal = mayForward ? leadersRefusal(forTimeouts: 2) : nil
-        var others: [Proposal] = []
-        for proposal in proposals {
-            guard mayForward, proposal.isForwardable else {
-                others.append(proposal)
-                continue
-            }
+        var refusal = leadersRefusal(forTimeouts: 2)
+        for proposal in proposals where proposal.isForwardable {
             if refusal == nil, !calls.forwarding.add(proposal, of: ownRun, at: now, options) {
                 refusal = Self.overloaded
             }
             if let refusal { proposalTally.fail(proposal, refusal) }
         }
-        guard !others.isEmpty else { return }
-        let rejection = error(for: why)
-        for proposal in others { proposalTally.fail(proposal, rejection) }
+        return proposals.filter { !$0.isForwardable }
     }
 
     /// Returns the error for commands that are not sent, if the leader has refused them for some election timeouts.

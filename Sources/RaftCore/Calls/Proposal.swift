@@ -4,8 +4,8 @@ import Synchronization
 
 /// A call that waits for the outcome of one command. Ends exactly once, as committed, rejected or unknown (rule W1).
 package class Proposal: @unchecked Sendable {
-    // Unchecked, because the class is open to a typed subclass; the payload is immutable, and subclasses hold nothing
-    // but an immutable completion.
+    // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and subclasses
+    // hold nothing but an immutable completion.
     package let payload: [UInt8]
     /// The version of the machine that the command needs (rule C9).
     let version: Int
@@ -13,6 +13,8 @@ package class Proposal: @unchecked Sendable {
     package let fence: Term?
     /// The request to a client session; nil for a command without one.
     package let session: SessionRequest?
+    /// The entry for `session`, once the driver has added the leader's time.
+    @exclusivity(unchecked) final var sessionEntry: EntryDraft?
     /// The trace that the proposal belongs to; nil if it is not traced.
     package let trace: TraceContext?
     /// Whether a remote client proposes the command. Such a client goes to the leader itself, or the daemon relays its
@@ -40,8 +42,12 @@ package class Proposal: @unchecked Sendable {
 }
 
 extension Proposal: ProposedEntry {
-    var entrySize: Int { payload.entrySize }
-    func append(to builder: inout EntryBatchBuilder, term: Term) { payload.append(to: &builder, term: term) }
+    package var entrySize: Int { sessionEntry?.entrySize ?? payload.entrySize }
+
+    package func append(to builder: inout EntryBatchBuilder, term: Term) {
+        if let sessionEntry { return sessionEntry.append(to: &builder, term: term) }
+        payload.append(to: &builder, term: term)
+    }
 }
 
 /// A proposal that ends with the machine's output.

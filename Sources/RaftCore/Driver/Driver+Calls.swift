@@ -20,12 +20,6 @@ extension Driver {
         return proposals
     }
 
-    /// Fails proposals that got no answer, because the node has failed in the meantime.
-    func failUnanswered(_ proposals: ArraySlice<Proposal>) {
-        let error = failure.map(failureForCalls) ?? Self.ended
-        for proposal in proposals { proposalTally.fail(proposal, error) }
-    }
-
     /// Fails proposals that may only be appended in another term, and returns the others.
     private func withoutFenced(_ proposals: [Proposal]) -> [Proposal] {
         let term = engine.term

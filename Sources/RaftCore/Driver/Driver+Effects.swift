@@ -4,8 +4,7 @@ import RaftTracing
 // Carries out the engine's effects, in the order in which the engine produced them.
 extension Driver {
     /// Carries out one effect of the engine.
-    /// - Parameter proposals: the proposals of the last step that have no answer yet. Answered proposals are removed.
-    func carryOut(_ order: Effect, answering proposals: inout ArraySlice<Proposal>) {
+    func carryOut(_ order: Effect) {
         switch order {
         case .probeDisk(let bytes): probeDisk(bytes)
         case .readEntries(let first, let last, let peer, let stream):
@@ -28,17 +27,6 @@ extension Driver {
             machine.dueThrough = max(machine.dueThrough, index)
             // A machine on the driver's queue applies entries at the end of the turn.
             if !machine.applier.isInline { handOver() }
-        case .accepted(let first, let term, let count):
-            observers.accepted(through: first + (count - 1), count: count, at: now)
-            let accepted = proposals.prefix(count)
-            calls.proposals.append(accepted, from: first, term: term)
-            if let spans, accepted.contains(where: { $0.trace != nil }) {
-                spans.appended(accepted, from: first, term: term)
-            }
-            proposals = proposals.dropFirst(count)
-        case .rejected(let count, let why):
-            forwardOrFail(proposals.prefix(count), why)
-            proposals = proposals.dropFirst(count)
         case .abandon(let index): abandon(after: index)
         case .readReady(let id, let proof):
             observers.latencies.readConfirmed(id.rawValue, at: now)

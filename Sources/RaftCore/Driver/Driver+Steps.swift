@@ -13,8 +13,15 @@ extension Driver {
         var applied: LogIndex
     }
 
-    func beginTracing(_ input: Input) -> TracedMarks? {
-        guard RaftTracer.isCompiledIn(.trace), tracer.isEnabled(.debug) else { return nil }
+    var tracedMarks: TracedMarks {
+        TracedMarks(
+            term: engine.term, last: engine.log.last.index, flushed: engine.log.flushed, commit: engine.commitIndex,
+            applied: engine.appliedIndex)
+    }
+
+    func traceStep(_ input: Input?) {
+        guard RaftTracer.isCompiledIn(.trace), let before = observers.tracedMarks else { return }
+        observers.tracedMarks = tracedMarks
         if case .received(let envelope) = input {
             let (term, marks) = (envelope.message.term ?? .zero, envelope.message.marks)
             tracer.trace(
@@ -24,13 +31,6 @@ extension Driver {
                     .index(marks.index.rawValue), .count(marks.count),
                 ])
         }
-        return TracedMarks(
-            term: engine.term, last: engine.log.last.index, flushed: engine.log.flushed, commit: engine.commitIndex,
-            applied: engine.appliedIndex)
-    }
-
-    func endTracing(since before: TracedMarks?) {
-        guard RaftTracer.isCompiledIn(.trace), let before else { return }
         let term = engine.term
         if term != before.term {
             tracer.debug(.termChanged, "term \(term) begins here", fields: [.term(term.rawValue)])

@@ -158,6 +158,7 @@ extension Driver: Job {
     /// Processes all input that has arrived, and carries out effects until none are left.
     private func turn() {
         observers.isTracing = RaftTracer.isCompiledIn(.trace) && tracer.isEnabled(.debug)
+        if observers.isTracing { observers.tracedMarks = tracedMarks }
         takeIn()
         repeat {
             execute()
@@ -227,14 +228,17 @@ extension Driver: Job {
         contents.reads.clear()
     }
 
-    /// Whether steps are traced, or inspected by a simulation.
-    private var isObserved: Bool { observers.isTracing || probe != nil }
-
     func step(_ input: Input) {
-        let before = observers.isTracing ? beginTracing(input) : nil
         engine.step(input, at: now)
-        if let before { endTracing(since: before) }
-        if let probe { probe.stepped(engine, input) } else { engine.checkInvariants() }
+        stepped(input)
+    }
+
+    /// Shows the last step of the engine to tracing and to a simulation.
+    /// - Parameter input: The input of the step; nil for proposals.
+    @inline(__always)
+    private func stepped(_ input: @autoclosure () -> Input?) {
+        if observers.isTracing { traceStep(input()) }
+        if let probe { probe.stepped(engine, input()) } else { engine.checkInvariants() }
     }
 }
 
@@ -243,40 +247,43 @@ extension Driver: Job {
 extension Driver {
     /// Proposes all commands of a turn as one batch of entries.
     private func propose(_ proposals: [Proposal]) {
+        // Earlier orders must not concern the calls that begin to wait now.
+        if !engine.effects.orders.isEmpty { execute() }
         let isSpecial = proposals.contains { $0.isSpecial }
-        let proposals = admitted(proposals, areSpecial: isSpecial)
+        var proposals = admitted(proposals, areSpecial: isSpecial)
+        if engine.forwardsCommands { proposals = forward(proposals) }
         guard !proposals.isEmpty else { return }
         if isSpecial {
-            step(.entriesProposed(drafts(of: proposals)))
-        } else if isObserved {
-            step(.proposed(proposals.map(\.payload)))
-        } else {
-            engine.propose(proposals, at: now)
-            engine.checkInvariants()
+            let time = machine.sessionClock.time(at: now, in: engine.term, applied: machine.sessions.time)
+            for proposal in proposals {
+                proposal.sessionEntry = proposal.session?.draft(payload: proposal.payload, at: time, options.sessions)
+            }
         }
-        // The effects contain the answers to these proposals, so carry them out now.
-        var unanswered = proposals[...]
-        execute(answering: &unanswered)
-        if !unanswered.isEmpty { failUnanswered(unanswered) }
+        let first = engine.log.last.index.next
+        let (count, refusal) = engine.propose(proposals, at: now)
+        stepped(nil)
+        if count > 0 {
+            observers.accepted(through: first + (count - 1), count: count, at: now)
+            let accepted = proposals.prefix(count)
+            calls.proposals.append(accepted, from: first, term: engine.term)
+            if let spans, accepted.contains(where: { $0.trace != nil }) {
+                spans.appended(accepted, from: first, term: engine.term)
+            }
+        }
+        guard let refusal else { return }
+        let error = error(for: refusal)
+        for proposal in proposals.dropFirst(count) { proposalTally.fail(proposal, error) }
     }
 
     /// Carries out all pending effects except writes: first the orders, then the messages.
     func execute() {
-        if engine.effects.orders.isEmpty, engine.effects.messages.isEmpty { return }
-        var none: ArraySlice<Proposal> = []
-        execute(answering: &none)
-    }
-
-    /// Carries out pending effects, including the answers to `proposals`.
-    /// - Parameter proposals: the proposals of the last step that have no answer yet. Answered proposals are removed.
-    private func execute(answering proposals: inout ArraySlice<Proposal>) {
         while !engine.effects.orders.isEmpty || !engine.effects.messages.isEmpty {
             // Publish the end of the lease before sending anything that could end it early (rule R5).
             publishLease()
             swap(&engine.effects.orders, &inHand.orders)
             swap(&engine.effects.messages, &inHand.messages)
             inHand.orders.reverseInPlace()
-            while let order = inHand.orders.popLast() { carryOut(order, answering: &proposals) }
+            while let order = inHand.orders.popLast() { carryOut(order) }
             sendMessages()
         }
     }
@@ -333,19 +340,11 @@ extension Driver {
         directory.contacts.note(sender, at: now, isMember: engine.membership.slot(of: sender) != nil)
         // A node that only claims to be the member would use up the serials of the real one (rule N6).
         if case .forwardedCommands = envelope.message, !engine.hasReached(sender) { return }
-        guard spans == nil, !isObserved else { return receiveObserved(envelope) }
+        if failure == nil { spans?.receives(envelope) }
         engine.receive(envelope, at: now)
-        engine.checkInvariants()
-    }
-
-    /// Passes a message to the engine with tracing. This is a separate function, so that nodes without tracing do not
-    /// pay for it.
-    @inline(never)
-    private func receiveObserved(_ envelope: Envelope) {
-        let spans = failure == nil ? spans : nil
-        spans?.receives(envelope)
-        step(.received(envelope))
-        guard let spans, case .appendEntries(let request) = envelope.message, let trace = envelope.trace else { return }
+        stepped(.received(envelope))
+        guard let spans, failure == nil, case .appendEntries(let request) = envelope.message, let trace = envelope.trace
+        else { return }
         // First end the spans of entries that the new entries replace.
         execute()
         spans.follows(request, of: trace, engine)

@@ -24,10 +24,6 @@ package enum Effect: Sendable {
     indirect case restore(Snapshot)
     /// Apply the entries up to this index to the state machine. Answered with `Input.applied`.
     case apply(through: LogIndex)
-    /// The first `count` commands proposed in this step were appended in this term, starting at index `first`.
-    case accepted(first: LogIndex, term: Term, count: Int)
-    /// The remaining `count` commands proposed in this step were not appended.
-    case rejected(count: Int, Rejection)
     /// End the calls that wait for entries after this index. Their outcome is unknown (rule W2).
     case abandon(after: LogIndex)
     /// Execute this read after everything that was ordered to be applied so far. Some proofs must be checked again

@@ -35,10 +35,6 @@ package enum Input: Sendable {
     /// The first input after recovery.
     case started
     indirect case received(Envelope)
-    /// Clients proposed these commands, in this order.
-    case proposed([[UInt8]])
-    /// Clients proposed these entries, in this order. Some of the commands may belong to client sessions.
-    case entriesProposed([EntryDraft])
     /// The write is durable.
     case persisted(WriteID)
     /// Storage had no room for these writes and has not stored their entries (rule D4). The text gives the reason.

@@ -176,8 +176,6 @@ package struct RaftEngine: Hashable, Sendable {
         switch input {
         case .started: start()
         case .received(let envelope): return receive(envelope, at: now)
-        case .proposed(let commands): return propose(commands, at: now)
-        case .entriesProposed(let drafts): return propose(drafts, at: now)
         case .persisted(let id): persisted(id)
         case .writesRefused(let ids, let reason): writesRefused(ids, reason)
         case .diskProbed(let hasRoom): diskProbed(hasRoom)
@@ -229,17 +227,6 @@ package struct RaftEngine: Hashable, Sendable {
         endStep()
     }
 
-    /// Processes proposals like `Input.proposed` and `Input.entriesProposed`, without the cost of wrapping them.
-    mutating func propose(_ entries: [some ProposedEntry], at now: Instant) {
-        if isFenced {
-            effects.append(.rejected(count: entries.count, .fenced))
-            return
-        }
-        times.now = now
-        propose(entries)
-        endStep()
-    }
-
     /// Removes and returns the effects of the steps so far.
     package mutating func takeEffects() -> Effects {
         defer { effects = Effects() }
@@ -247,7 +234,7 @@ package struct RaftEngine: Hashable, Sendable {
     }
 
     /// Updates the values that the driver reads after each step.
-    private mutating func endStep() {
+    mutating func endStep() {
         times.deadline = times.next
         times.leaseEnd = endOfLease
     }
@@ -349,8 +336,6 @@ package struct RaftEngine: Hashable, Sendable {
     /// and peers get no answer.
     private mutating func refuse(_ input: Input) {
         switch input {
-        case .proposed(let commands): effects.append(.rejected(count: commands.count, .fenced))
-        case .entriesProposed(let drafts): effects.append(.rejected(count: drafts.count, .fenced))
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
         case .snapshotRequested(let id, _), .bootstrapRequested(let id, _), .changeRequested(let id, _),
             .transferRequested(let id, _, _):

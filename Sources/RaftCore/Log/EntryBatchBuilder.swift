@@ -72,7 +72,7 @@ package struct EntryBatchBuilder: Sendable {
 }
 
 /// An entry that a client proposed and that is not in the log yet.
-protocol ProposedEntry {
+package protocol ProposedEntry {
     /// The size of the encoded entry in bytes.
     var entrySize: Int { get }
     func append(to builder: inout EntryBatchBuilder, term: Term)
@@ -80,9 +80,11 @@ protocol ProposedEntry {
 
 /// A command without extensions.
 extension [UInt8]: ProposedEntry {
-    var entrySize: Int { EntryHeader.size + count }
+    package var entrySize: Int { EntryHeader.size + count }
 
-    func append(to builder: inout EntryBatchBuilder, term: Term) { builder.append(.command, term: term, payload: self) }
+    package func append(to builder: inout EntryBatchBuilder, term: Term) {
+        builder.append(.command, term: term, payload: self)
+    }
 }
 
 /// A proposed entry of any kind, with its extensions.
@@ -97,9 +99,9 @@ package struct EntryDraft: ProposedEntry, Hashable, Sendable {
         self.payload = payload
     }
 
-    var entrySize: Int { EntryHeader.size + extensions.count + payload.count }
+    package var entrySize: Int { EntryHeader.size + extensions.count + payload.count }
 
-    func append(to builder: inout EntryBatchBuilder, term: Term) {
+    package func append(to builder: inout EntryBatchBuilder, term: Term) {
         builder.append(kind, term: term, extensions: extensions, payload: payload)
     }
 }

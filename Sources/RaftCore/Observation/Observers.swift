@@ -14,6 +14,7 @@ struct Observers {
     var watchers = Watchers()
     /// The replication modes of the peers when they were last traced.
     var tracedModes: [Progress.Mode] = []
+    var tracedMarks: Driver.TracedMarks?
     var tracedLease = false
 
     /// Records that all entries up to `index` are committed.

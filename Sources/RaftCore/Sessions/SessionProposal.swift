@@ -24,18 +24,6 @@ package enum SessionRequest: Hashable, Sendable {
     }
 }
 
-extension Driver {
-    /// Returns the proposals as entries, those of sessions with their extensions. Used only if there are session
-    /// proposals; all others are plain commands.
-    func drafts(of proposals: some Collection<Proposal>) -> [EntryDraft] {
-        let time = machine.sessionClock.time(at: now, in: engine.term, applied: machine.sessions.time)
-        return proposals.map { proposal in
-            proposal.session?.draft(payload: proposal.payload, at: time, options.sessions)
-                ?? EntryDraft(.command, payload: proposal.payload)
-        }
-    }
-}
-
 // Handles changes of sessions that the log has made.
 extension Driver {
     func sessionOpened(_ session: SessionID) {

@@ -1,7 +1,8 @@
 /// Observes an engine step by step, so that a simulation sees more than messages and disks show.
 package protocol EngineProbe: AnyObject {
     /// Called after the engine has processed an input and before its effects are carried out.
-    func stepped(_ engine: RaftEngine, _ input: Input)
+    /// - Parameter input: Nil for proposals.
+    func stepped(_ engine: RaftEngine, _ input: Input?)
     /// Called before the engine's changes are written, as a whole (rule L7).
     func willPersist(_ batch: StorageBatch)
 }

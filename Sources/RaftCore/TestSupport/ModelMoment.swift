@@ -30,7 +30,10 @@ package enum ModelMoment: UInt8, CaseIterable, Sendable {
 
 extension RaftEngine {
     /// Processes an input at a moment of the model instead of an instant.
-    package mutating func step(_ input: Input, at moment: ModelMoment) {
+    package mutating func step(_ input: Input, at moment: ModelMoment) { step(input, at: setClock(to: moment)) }
+
+    /// Sets all times to a moment of the model, and returns the instant for the next step.
+    package mutating func setClock(to moment: ModelMoment) -> Instant {
         let now = Instant(nanoseconds: 1 << 50)
         let later = Instant(nanoseconds: 1 << 60)
         let isLate = moment == .late || moment == .silence
@@ -61,7 +64,7 @@ extension RaftEngine {
                 stalledSince: isLate ? .origin : nil, roundStart: now, advanced: now,
                 departBy: isLate ? .origin : .distantFuture)
         }
-        step(input, at: now)
+        return now
     }
 
     /// Whether the deadline has any effect in this state.

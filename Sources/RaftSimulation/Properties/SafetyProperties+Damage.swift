@@ -33,7 +33,7 @@ extension SafetyProperties {
         }
     }
 
-    func noteDamage(_ input: Input) {
+    func noteDamage(_ input: Input?) {
         if case .snapshotDamaged = input { world.coverage.add(.rottenBodySent) }
     }
 

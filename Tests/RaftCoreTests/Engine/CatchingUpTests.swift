@@ -16,7 +16,7 @@ struct CatchingUpTests {
     @Test("A learner that never answers delays no commit, and counts in no quorum (P7, C3)")
     func deadLearner() throws {
         var leader = try Self.joining()
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.settle([2])
         #expect(leader.engine.commitIndex == leader.engine.log.last.index)
         #expect(leader.engine.membership.kind(of: 4) == .learner)
@@ -70,7 +70,7 @@ struct CatchingUpTests {
         var effects = Effects()
         for _ in 0..<count where leader.engine.role == .leader && !leader.engine.membership.isVoter(4) {
             let end = leader.engine.log.last.index
-            leader.step(.proposed([[1]]))
+            leader.propose([[1]])
             effects += leader.settle([2])
             effects += leader.beat([2, 3], times: 6)
             guard leader.peer(4) != nil else { break }
@@ -123,7 +123,7 @@ struct CatchingUpTests {
         leader.change(.demote(4), call: 2)
         leader.settle([2, 4])
         #expect(leader.engine.membership.kind(of: 4) == .learner)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.settle([2])
         leader.beat([2, 3, 4])
         leader.change(.promote(4), call: 3)

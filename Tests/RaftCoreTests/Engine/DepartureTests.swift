@@ -78,7 +78,7 @@ struct DepartureTests {
     func countsNowhere() throws {
         var leader = try Self.removing()
         let before = leader.engine.commitIndex
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.persist()
         leader.acknowledge(3)
         #expect(leader.engine.commitIndex == before)
@@ -142,7 +142,7 @@ struct DepartureTests {
             let asked = node.deadline()
             #expect(asked.messages.isEmpty && node.engine.role == .follower)
         }
-        #expect(node.step(.proposed([[1]])).rejections == [.removed])
+        #expect(node.propose([[1]]).refusal == .removed)
     }
 
     @Test("A candidate that its configuration omits does not count its own pre-vote (V7, V12)")

@@ -21,7 +21,7 @@ struct DiskFullTests {
         leader.lead(with: [2, 3])
         for peer: UInt64 in [2, 3] { leader.receive(leader.matched(2, by: peer), from: peer) }
         leader.step(.applied(through: 2))
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         for peer in peersLackRoom { leader.full(2, at: peer) }
         let effects = leader.refuse()
         return (leader, effects)
@@ -160,8 +160,9 @@ struct DiskFullTests {
     func refusesProposals() throws {
         var (leader, effects) = try fullLeader([2, 3])
         #expect(effects.timeoutNows.isEmpty && leader.engine.role == .leader)
-        effects = leader.step(.proposed([[2]]))
-        #expect(effects.rejections == [.diskFull([1, 2, 3])] && effects.writes.isEmpty)
+        let proposal = leader.propose([[2]])
+        effects = proposal.effects
+        #expect(proposal.refusal == .diskFull([1, 2, 3]) && effects.writes.isEmpty)
         leader.step(.readRequested(ReadID(rawValue: 1)))
         var answered: [ReadID] = []
         for _ in 0..<10 where answered.isEmpty {
@@ -213,7 +214,7 @@ struct DiskFullTests {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
         for peer in [2, 3] as [UInt64] { leader.receive(leader.matched(2, by: peer), from: peer) }
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.persist()
         // Both peers have the same entries, so the leader chooses the one with the lower id.
         leader.transfer(to: givesUp ? nil : 2, givesUp: givesUp)
@@ -232,11 +233,11 @@ struct DiskFullTests {
         leader.lead(with: [2, 3])
         leader.receive(leader.matched(2, by: 2), from: 2)
         leader.receive(leader.matched(2, by: 3), from: 3)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.full(2, at: 3)
         var requests = 0
         for _ in 0..<1000 {
-            requests += leader.step(.proposed([[1]])).appends(to: 3).count
+            requests += leader.propose([[1]]).effects.appends(to: 3).count
             leader.persist()
             leader.receive(leader.matched(leader.engine.log.last.index, by: 2), from: 2)
             requests += leader.deadline().appends(to: 3).count
@@ -253,9 +254,9 @@ struct DiskFullTests {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
         leader.full(2, at: 2)
-        #expect(leader.step(.proposed([[1]])).rejections.isEmpty)
+        #expect(leader.propose([[1]]).refusal == nil)
         leader.full(2, at: 3)
-        #expect(leader.step(.proposed([[1]])).rejections == [.diskFull([2, 3])])
+        #expect(leader.propose([[1]]).refusal == .diskFull([2, 3]))
     }
 
     @Test("Proposals whose entries a full disk refused end as unknown, and the leader keeps leading (D4, W1)")

@@ -11,7 +11,7 @@ struct DiskStallTests {
         leader.lead(with: [2, 3])
         leader.receive(leader.matched(2, by: 2), from: 2)
         leader.receive(leader.matched(2, by: 3), from: 3)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.receive(leader.matched(3, by: 2), from: 2)
         return leader
     }
@@ -44,7 +44,7 @@ struct DiskStallTests {
         for _ in 0..<5 {
             #expect(leader.lead(milliseconds: 1900).abandoned.isEmpty)
             leader.persist()
-            leader.step(.proposed([[1]]))
+            leader.propose([[1]])
         }
         #expect(leader.engine.role == .leader)
     }

@@ -72,8 +72,6 @@ extension Effects {
     var failedReads: [ReadID] { orders.compactMap { if case .readFailed(let id, _) = $0 { id } else { nil } } }
     var abandoned: [LogIndex] { orders.compactMap { if case .abandon(let index) = $0 { index } else { nil } } }
     var events: [EngineEvent] { orders.compactMap { if case .trace(let event) = $0 { event } else { nil } } }
-    var rejections: [Rejection] { orders.compactMap { if case .rejected(_, let why) = $0 { why } else { nil } } }
-    var acceptedCounts: [Int] { orders.compactMap { if case .accepted(_, _, let count) = $0 { count } else { nil } } }
     /// The nodes that are told to take over leadership.
     var successors: [NodeID] {
         messages.compactMap { if case .timeoutNow = $0.message { $0.to.id } else { nil } }

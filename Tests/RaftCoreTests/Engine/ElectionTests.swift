@@ -187,7 +187,7 @@ struct ElectionTests {
     @Test("When a leader steps down, all waiting calls end, and all of its leader state is dropped (R3, W2, P4)")
     func lostLeadership() throws {
         var leader = try TestEngine.leader()
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.step(.readRequested(ReadID(rawValue: 1)))
         leader.change(TestEngine.added(4), asks: true)
         let term = leader.engine.term

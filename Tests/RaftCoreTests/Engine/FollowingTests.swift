@@ -63,7 +63,7 @@ struct FollowingTests {
         let reply = HeartbeatReply(
             term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0, matched: 0)
         #expect(leader.receive(.heartbeatReply(reply)).events.contains(.peerSuspect(2, 3)))
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.persist()
         leader.receive(leader.matched(4, by: 2), from: 2)
         #expect(leader.engine.commitIndex == 3)
@@ -286,6 +286,6 @@ struct FollowingTests {
         #expect(engine.engine.membership.isEmpty)
         for _ in 0..<10 { #expect(engine.deadline().isEmpty) }
         #expect(engine.engine.role == .follower)
-        #expect(engine.step(.proposed([[1]])).rejections == [.notFormed])
+        #expect(engine.propose([[1]]).refusal == .notFormed)
     }
 }

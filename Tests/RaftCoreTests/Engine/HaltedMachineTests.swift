@@ -12,7 +12,7 @@ struct HaltedMachineTests {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
         for peer: UInt64 in [2, 3] { leader.receive(leader.matched(2, by: peer), from: peer) }
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.persist()
         for peer: UInt64 in [2, 3] { leader.receive(leader.matched(3, by: peer), from: peer) }
         leader.step(.applied(through: 2))
@@ -95,8 +95,8 @@ struct HaltedMachineTests {
         var leader = try leader()
         for peer: UInt64 in [2, 3] { beat(&leader, peer, isHalted: true) }
         #expect(leader.step(.machineHalted(Self.halt)).successors.isEmpty && leader.engine.transfer == nil)
-        let effects = leader.step(.proposed([[2]]))
-        #expect(effects.rejections == [.halted] && effects.writes.isEmpty)
+        let (_, refusal, effects) = leader.propose([[2]])
+        #expect(refusal == .halted && effects.writes.isEmpty)
         #expect(!leader.change(.add(4, addresses: ["memory:4"], as: .learner)).writes.isEmpty)
         // Node 2 runs a corrected program now. It gets leadership once it has the whole log.
         leader.persist()

@@ -52,7 +52,7 @@ struct LeadingTests {
     func applyWaitsForDisk() throws {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         #expect(leader.receive(leader.matched(3, by: 2), from: 2).applies == [2])
         #expect(leader.receive(leader.matched(3, by: 3), from: 3).applies.isEmpty)
         #expect(leader.engine.commitIndex == 3)
@@ -90,7 +90,7 @@ struct LeadingTests {
     func marks() throws {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
-        leader.step(.proposed([[1], [2]]))
+        leader.propose([[1], [2]])
         #expect(leader.engine.log.last.index == 4 && leader.engine.log.flushed == 2)
         leader.receive(leader.matched(4, by: 2), from: 2)
         leader.receive(leader.matched(4, by: 3), from: 3)
@@ -153,7 +153,7 @@ struct LeadingTests {
         leader.lead()
         leader.receive(leader.matched(2, by: 2), from: 2)
         var sent = 0
-        for _ in 0..<5 { sent += leader.step(.proposed([[1]])).appends(to: 2).count }
+        for _ in 0..<5 { sent += leader.propose([[1]]).effects.appends(to: 2).count }
         #expect(sent == 2 && leader.progress(of: 2).inflight.count == 2)
         leader.persist()
         #expect(leader.receive(leader.matched(4, by: 2), from: 2).appends(to: 2).map(\.entries.count) == [3])
@@ -169,7 +169,7 @@ struct LeadingTests {
         leader.receive(leader.matched(2, by: 2), from: 2)
         var probes: [Int] = [0, 0, 0, 0]
         for round in 0..<800 {
-            leader.step(.proposed([[1]]))
+            leader.propose([[1]])
             leader.persist()
             let effects = leader.deadline()
             probes[round / 200] += effects.appends(to: 3).count
@@ -243,7 +243,7 @@ struct LeadingTests {
         var leader = try TestEngine()
         leader.lead()
         leader.receive(leader.matched(2, by: 2), from: 2)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.persist()
         var again: [AppendEntries] = []
         for _ in 0..<12 where again.isEmpty {
@@ -271,20 +271,20 @@ struct LeadingTests {
         var leader = try TestEngine(options: options)
         leader.lead()
         let big = [UInt8](repeating: 1, count: 1000)
-        #expect(leader.step(.proposed([big])).acceptedCounts == [1])
-        let effects = leader.step(.proposed([[1], [2]]))
-        #expect(effects.acceptedCounts.isEmpty && effects.rejections == [.overloaded])
+        #expect(leader.propose([big]).count == 1)
+        let (count, refusal, effects) = leader.propose([[1], [2]])
+        #expect(count == 0 && refusal == .overloaded && effects.writes.isEmpty)
         leader.persist()
         leader.receive(leader.matched(3, by: 2), from: 2)
-        let small = leader.step(.proposed([[UInt8]](repeating: [1], count: 10)))
-        #expect(small.acceptedCounts == [6] && small.rejections == [.overloaded])
+        let small = leader.propose([[UInt8]](repeating: [1], count: 10))
+        #expect(small.count == 6 && small.refusal == .overloaded)
     }
 
     @Test("A truncation ends the proposals of the removed entries (W2)")
     func truncationAbandons() throws {
         var leader = try TestEngine()
         leader.lead()
-        leader.step(.proposed([[1], [2]]))
+        leader.propose([[1], [2]])
         #expect(leader.receive(leader.append(3, after: Self.id(2, 2), [3]), from: 3).abandoned == [2])
     }
 
@@ -292,7 +292,7 @@ struct LeadingTests {
     func waitersAreBounded() throws {
         var leader = try TestEngine()
         leader.lead()
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         let start = leader.now
         var effects = leader.receive(leader.heartbeat(7), from: 3)
         #expect(effects.abandoned.isEmpty)

@@ -110,7 +110,7 @@ struct LeaseTests {
     func waitsForApply() throws {
         var leader = try Self.leader()
         leader.acknowledge(3)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         Self.acknowledge(&leader, by: 2, promise: 1000)
         Self.acknowledge(&leader, by: 3, promise: 1000)
         #expect(leader.engine.commitIndex > leader.engine.applySubmitted)
@@ -138,7 +138,7 @@ struct LeaseTests {
     func hungDisk() throws {
         var leader = try Self.leader()
         Self.confirm(&leader, by: 2, promise: 10_000)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         #expect(leader.engine.leaseEnd > leader.now)
         leader.pass(milliseconds: 2001)
         #expect(leader.engine.leaseEnd < leader.now && leader.step(Self.read(1)).readies.isEmpty)

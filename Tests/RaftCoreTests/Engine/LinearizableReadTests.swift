@@ -37,7 +37,7 @@ struct LinearizableReadTests {
     func readWaitsForApply() throws {
         var leader = try Self.leader(TestEngine.three)
         leader.receive(leader.matched(2, by: 3), from: 3)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.receive(leader.matched(3, by: 2), from: 2)
         leader.receive(leader.matched(3, by: 3), from: 3)
         #expect(leader.engine.commitIndex == 3 && leader.engine.applySubmitted == 2)
@@ -96,7 +96,7 @@ struct LinearizableReadTests {
     func leaderChange(_ isByTerm: Bool) throws {
         var leader = try Self.leader()
         leader.receive(leader.matched(2, by: 3), from: 3)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.receive(leader.matched(3, by: 2), from: 2)
         leader.receive(leader.matched(3, by: 3), from: 3)
         let round = try #require(leader.step(Self.read(1)).heartbeats(to: 2).first?.round)

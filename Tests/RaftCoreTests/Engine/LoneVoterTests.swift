@@ -9,7 +9,7 @@ struct LoneVoterTests {
     private func hungLeader(of voters: [UInt64]) throws -> TestEngine {
         let others = voters.filter { $0 != 1 }
         var leader = try TestEngine.leader(1, TestEngine.membership(voters), with: others)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         for peer in others { leader.acknowledge(peer) }
         return leader
     }
@@ -37,7 +37,7 @@ struct LoneVoterTests {
         #expect(leader.lead(milliseconds: 9_900).abandoned.isEmpty)
         #expect(leader.lead(milliseconds: 300).abandoned == [.zero])
         // Later calls wait for the same time.
-        leader.step(.proposed([[2]]))
+        leader.propose([[2]])
         #expect(leader.lead(milliseconds: 7_500).abandoned.isEmpty)
         #expect(leader.lead(milliseconds: 600).abandoned == [.zero])
         #expect(leader.engine.role == .leader)

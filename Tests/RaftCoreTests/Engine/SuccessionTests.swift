@@ -48,7 +48,7 @@ struct SuccessionTests {
         for (seconds, expected) in [(0, 3), (1, 2)] as [(UInt64, NodeID)] {
             var leader = try leader(priority: 10)
             leader.lead(seconds: 1, hearing: [Self.low, Fitness()])
-            leader.step(.proposed([[1]]))
+            leader.propose([[1]])
             leader.settle([2])
             leader.lead(seconds: seconds, hearing: [Self.low, Fitness()])
             leader.transfer()
@@ -82,7 +82,7 @@ struct SuccessionTests {
     func unable(state: String) throws {
         var leader = try leader(priority: 5)
         if state == "behind" {
-            leader.step(.proposed([[1]]))
+            leader.propose([[1]])
             leader.settle([2])
         }
         let handovers = leader.lead(seconds: 10, hearing: [Self.low, Fitness()]) { reply in

@@ -62,7 +62,7 @@
                     HeartbeatReply(
                         term: 2, stream: leader.progress(of: 2).stream, round: 1, hasMatch: false, accepted: 0,
                         matched: 0)))
-            leader.step(.proposed([[1]]))
+            leader.propose([[1]])
             leader.persist()
             leader.receive(leader.matched(4, by: 2), from: 2)
             return leader.engine.commitIndex == 3
@@ -87,7 +87,7 @@
         static func early(_ options: RaftOptions) throws -> Bool {
             var leader = try TestEngine.leader(1, WitnessTests.three, options: options)
             leader.settle([2, 3])
-            let isEarly = leader.step(.proposed([[1]])).appends(to: 3).contains { !$0.entries.isEmpty }
+            let isEarly = leader.propose([[1]]).effects.appends(to: 3).contains { !$0.entries.isEmpty }
             return !isEarly && leader.persist().appends(to: 3).contains { !$0.entries.isEmpty }
         }
 

@@ -104,6 +104,17 @@ struct TestEngine {
     @discardableResult
     mutating func step(_ input: Input) -> Effects {
         engine.step(input, at: now)
+        return takeEffects()
+    }
+
+    /// Proposes commands, and returns how many were accepted, why the others were not, and the effects.
+    @discardableResult
+    mutating func propose(_ commands: [[UInt8]]) -> (count: Int, refusal: Rejection?, effects: Effects) {
+        let (count, refusal) = engine.propose(commands, at: now)
+        return (count, refusal, takeEffects())
+    }
+
+    private mutating func takeEffects() -> Effects {
         engine.checkInvariants()
         var effects = engine.takeEffects()
         for (batch, id) in zip(effects.writes, effects.writeIDs) { writes.append((batch, id)) }

@@ -27,10 +27,10 @@ struct TransferTests {
         var leader = try TestEngine.leader()
         #expect(leader.transfer(to: 3).timeoutNows.isEmpty)
         // While the leader searches for the last common entry, it accepts proposals.
-        #expect(leader.step(.proposed([[1]])).rejections.isEmpty)
+        #expect(leader.propose([[1]]).refusal == nil)
         let fenced = leader.receive(leader.matched(1, by: 3), from: 3)
         #expect(leader.engine.transfer?.isFenced == true && fenced.timeoutNows.isEmpty)
-        #expect(leader.step(.proposed([[2]])).rejections == [.transferring(TestEngine.member(3))])
+        #expect(leader.propose([[2]]).refusal == .transferring(TestEngine.member(3)))
         leader.persist()
         #expect(leader.acknowledge(2).timeoutNows.isEmpty)
         #expect(
@@ -41,13 +41,13 @@ struct TransferTests {
     func fenceIsLifted() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 2)
-        #expect(leader.step(.proposed([[1]])).rejections.count == 1)
+        #expect(leader.propose([[1]]).refusal != nil)
         let start = leader.now
         var outcomes: [CallOutcome] = []
         while outcomes.isEmpty, leader.now < start + 1_000_000_000 { outcomes += leader.beat([2, 3]).outcomes }
         #expect(outcomes == [.failed("node 2 did not take over in time: this node leads on")])
         #expect(leader.now <= start + leader.engine.options.electionTimeout.upperBound + 50_000_000)
-        #expect(leader.step(.proposed([[1]])).acceptedCounts == [1] && leader.engine.role == .leader)
+        #expect(leader.propose([[1]]).count == 1 && leader.engine.role == .leader)
     }
 
     @Test("If the target cannot catch up, the transfer ends, and no proposals were refused (T1)")
@@ -57,7 +57,7 @@ struct TransferTests {
         var outcomes: [CallOutcome] = []
         for number in 1...40 as ClosedRange<UInt8> {
             outcomes += leader.beat([2, 3]).outcomes
-            #expect(leader.step(.proposed([[number]])).acceptedCounts == [1])
+            #expect(leader.propose([[number]]).count == 1)
             leader.settle([2])
         }
         #expect(outcomes == [.failed("node 3 could not be caught up in time: this node leads on")])
@@ -97,7 +97,7 @@ struct TransferTests {
         var leader = try TestEngine.leader(1, TestEngine.membership([1, 2, 3], learners: [4]))
         leader.beat([2], times: 7)
         #expect(leader.transfer(to: target).outcomes == [.failed(reason)])
-        #expect(leader.engine.transfer == nil && leader.step(.proposed([[1]])).acceptedCounts == [1])
+        #expect(leader.engine.transfer == nil && leader.propose([[1]]).count == 1)
     }
 
     @Test("Without a target, the voter with the most entries takes over, or the lowest id among equals (T1)")
@@ -154,7 +154,7 @@ struct TransferTests {
         leader.receive(.voteRequest(request), from: 2)
         leader.persist()
         #expect(leader.lead(with: [3]).outcomes == [.failed("this node was elected again")])
-        #expect(leader.engine.transfer == nil && leader.step(.proposed([[1]])).acceptedCounts == [1])
+        #expect(leader.engine.transfer == nil && leader.propose([[1]]).count == 1)
     }
 
     @Test("If leadership is lost before or after the message, the call ends once (T1)", arguments: [true, false])

@@ -37,7 +37,7 @@ struct VersionsTests {
     func features() throws {
         let both = Versions(machine: 2, features: 2)
         var leader = try TestEngine.leader(1, WitnessTests.three, versions: both)
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.settle([2, 3])
         leader.step(.reached(TestEngine.member(2), both))
         leader.beat([2, 3])
@@ -108,7 +108,7 @@ struct VersionsTests {
         membership.versions = Versions(machine: 2, features: 2)
         func refusal(of known: Versions, hasCommands: Bool) throws -> String? {
             var leader = try TestEngine.leader(1, membership, versions: membership.versions)
-            if hasCommands { leader.step(.proposed([[1]])) }
+            if hasCommands { leader.propose([[1]]) }
             leader.change(TestEngine.added(4, as: .witness), asks: true)
             let nonce = try #require(leader.engine.change?.nonce)
             let answer = FormationAnswer(nonce: nonce, cluster: nil, versions: known)

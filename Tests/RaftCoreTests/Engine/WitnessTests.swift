@@ -35,7 +35,7 @@ struct WitnessTests {
     func sendsPositions() throws {
         var leader = try TestEngine.leader(1, Self.three)
         for peer in [2, 3] as [UInt64] { leader.acknowledge(peer) }
-        let effects = leader.step(.proposed([[1, 2, 3], [4]]))
+        let effects = leader.propose([[1, 2, 3], [4]]).effects
         let whole = try #require(effects.appends(to: 2).first?.entries)
         // The witness gets them only after the leader has written them to its own disk (rule X4).
         #expect(effects.appends(to: 3).isEmpty)
@@ -73,7 +73,7 @@ struct WitnessTests {
         for peer in [2, 4] as [UInt64] { leader.acknowledge(peer) }
         leader.change(.remove(1))
         let joint = leader.engine.log.last.index
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.persist()
         // While this leader is a voter, it reads all entries that are on its disk.
         let asked = leader.receive(leader.conflict(TestEngine.id(1, 1), by: 3), from: 3)
@@ -105,7 +105,7 @@ struct WitnessTests {
     @Test("A leader and a witness are a majority of three (X3)")
     func counts() throws {
         var leader = try TestEngine.leader(1, Self.three, with: [3])
-        leader.step(.proposed([[1]]))
+        leader.propose([[1]])
         leader.persist()
         #expect(leader.engine.commitIndex == leader.engine.log.last.index.previous)
         leader.acknowledge(3)

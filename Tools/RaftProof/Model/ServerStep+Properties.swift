@@ -42,18 +42,6 @@ extension ServerStep {
         if hard.term < term { fail("V14", "the node answers in term \(term), which is not durable") }
     }
 
-    mutating func checkAnswers(to count: Int, _ effects: Effects) {
-        var answered = 0
-        for order in effects.orders {
-            switch order {
-            case .accepted(_, _, let count): answered += count
-            case .rejected(let count, _): answered += count
-            default: break
-            }
-        }
-        if answered != count { fail("W1", "\(answered) of \(count) proposals were answered") }
-    }
-
     /// Checks the effects of a received message.
     mutating func checkReception(of envelope: Envelope) {
         let old = before.engine

@@ -64,7 +64,11 @@ struct ServerStep {
 
     mutating func propose(_ payload: UInt8, _ logs: inout LogTree) {
         landmarks.insert(ModelLandmarks(.proposal))
-        run(.proposed([[payload]]), at: .recent, &logs)
+        let (count, refusal) = engine.propose([[payload]], at: engine.setClock(to: .recent))
+        if (count == 0) != (refusal != nil) { fail("W1", "a proposal is not either accepted or refused") }
+        if count > 0 { ghost.proposals.append(engine.log.last) }
+        carryOutEffects(&logs)
+        finish(&logs)
     }
 
     /// Requests a read that must see everything up to `index`. For a witness, it is a read that any node with state
@@ -155,8 +159,11 @@ struct ServerStep {
     private mutating func feed(_ input: Input, at moment: ModelMoment, _ logs: inout LogTree) {
         if logs.hasWitnesses, isTakenForAnother(by: input, logs) { landmarks.insert(ModelLandmarks(.otherCopy)) }
         engine.step(input, at: moment)
+        carryOutEffects(&logs)
+    }
+
+    private mutating func carryOutEffects(_ logs: inout LogTree) {
         let effects = engine.takeEffects()
-        if case .proposed(let commands) = input { checkAnswers(to: commands.count, effects) }
         var answers: [Input] = []
         // The log in memory comes first because the checks of the other effects use it.
         for (batch, id) in zip(effects.writes, effects.writeIDs) { submit(batch, as: id, &logs) }
@@ -167,8 +174,6 @@ struct ServerStep {
                 let batch = logs.entries(of: disk, from: first, through: last)
                 answers.append(.entriesRead(batch, for: peer, stream: stream))
             case .apply(let index): apply(index, logs)
-            case .accepted(let first, let term, let count):
-                for offset in 0..<count { ghost.proposals.append(LogID(term: term, index: first + offset)) }
             case .abandon(let index):
                 if ghost.proposals.contains(where: { $0.index > index }) {
                     landmarks.insert(ModelLandmarks(.abandoned))
@@ -181,7 +186,7 @@ struct ServerStep {
             case .trace(let event): note(event)
             case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded:
                 carryOut(order, answers: &answers, logs)
-            case .fence, .rejected, .membershipChanged, .identityChanged,
+            case .fence, .membershipChanged, .identityChanged,
                 .probeDisk, .roundTrip:
                 break
             }

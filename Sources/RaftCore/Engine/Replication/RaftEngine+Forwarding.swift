@@ -39,6 +39,13 @@ extension RaftEngine {
             && max(commitIndex, times.leaderCommit) - appliedIndex < options.windowEntries
     }
 
+    /// Whether this node's own commands go to another leader: it does not lead, or it hands over its leadership.
+    var forwardsCommands: Bool {
+        guard role != .leader else { return transfer?.isFenced == true && !isFenced && appliesSoon }
+        guard case .notLeader = rejection else { return false }
+        return !isFenced && appliesSoon
+    }
+
     /// The leader to which this node may send commands now; nil until a leader has said that it appends them.
     var leaderForCommands: Member? {
         role == .leader || times.forwarding.term == term && times.forwarding.obstacle == nil ? leader : nil

@@ -21,13 +21,17 @@ extension RaftEngine {
 
     // MARK: Proposals
 
-    mutating func propose(_ commands: [some ProposedEntry]) {
+    /// Appends as many of `commands` as this node accepts, at the end of its log and in its term.
+    /// - Returns: The number of appended commands, and the reason why the others were refused.
+    package mutating func propose(_ commands: [some ProposedEntry], at now: Instant) -> (
+        count: Int, refusal: Rejection?
+    ) {
+        if isFenced { return (0, .fenced) }
+        times.now = now
         let (count, bytes, refusal) = admission(of: commands)
-        if count > 0 {
-            effects.append(.accepted(first: log.last.index.next, term: term, count: count))
-            append(commands.prefix(count), bytes: bytes)
-        }
-        if let refusal { effects.append(.rejected(count: commands.count - count, refusal)) }
+        if count > 0 { append(commands.prefix(count), bytes: bytes) }
+        endStep()
+        return (count, refusal)
     }
 
     /// Returns how many of `commands` this leader accepts now, their size, and the reason to refuse the others.
