@@ -55,9 +55,9 @@ extension Message {
 }
 
 extension Message {
-    /// Calls `body` with every number in the message, in a fixed order, for the fingerprint of a trace. Entries count
-    /// by their size.
-    func forEachNumber(_ body: (UInt64) -> Void) {
+    /// Calls `body` with every number in the message, in a fixed order, for the fingerprints of traces and of
+    /// states of the model checker. Entries count by their size.
+    package func forEachNumber(_ body: (UInt64) -> Void) {
         func id(_ id: LogID) {
             body(id.term.rawValue)
             body(id.index.rawValue)

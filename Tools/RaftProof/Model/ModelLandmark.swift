@@ -9,8 +9,6 @@ package enum ModelLandmark: Int, CaseIterable, Sendable {
     case conflictingSuffix
     /// More entries are committed than at the root.
     case commit
-    /// An entry of an earlier term is committed together with one of the leader's own term.
-    case commitOfEarlierTerm
     /// An entry committed since the root is on the disks of one full member and a witness only.
     case witnessCommit
     // Landmarks of the step that leads into a state.

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftSimulation
 
 /// A message in transit, with the facts that the checker often needs.
 struct ModelMessage: Sendable {
@@ -70,100 +71,22 @@ struct ModelMessage: Sendable {
 }
 
 extension ModelMessage {
+    /// A hash of the message, without its sender and its receiver.
     var fingerprint: UInt64 {
         var hasher = StableHasher(seed: 2)
+        envelope.message.forEachNumber { hasher.combine($0) }
+        // A trace needs less than a state: it leaves these out.
         switch envelope.message {
-        case .voteRequest(let request):
-            hasher.combine(1)
-            hasher.combine(request.term.rawValue)
-            hasher.combine(request.round)
-            hasher.combine(request.isPreVote)
-            hasher.combine(request.last.term.rawValue)
-            hasher.combine(request.last.index.rawValue)
-            hasher.combine(request.transferredFrom.rawValue)
+        case .appendEntries(let request): request.entries.withUnsafeBytes { hasher.combine($0) }
         case .installSnapshot(let request):
-            hasher.combine(9)
-            hasher.combine(request.term.rawValue)
-            hasher.combine(UInt64(request.stream))
-            hasher.combine(request.snapshot.last.term.rawValue)
-            hasher.combine(request.snapshot.last.index.rawValue)
             hasher.combine(request.snapshot.size)
-            hasher.combine(request.offset)
-            hasher.combine(request.bytes.count)
             hasher.combine(logFingerprint)
         case .installSnapshotReply(let reply):
-            hasher.combine(10)
-            hasher.combine(reply.term.rawValue)
-            hasher.combine(UInt64(reply.stream))
-            hasher.combine(reply.snapshot.last.term.rawValue)
-            hasher.combine(reply.snapshot.last.index.rawValue)
             hasher.combine(reply.snapshot.size)
             hasher.combine(UInt64(reply.snapshot.checksum))
-            switch reply.outcome {
-            case .wants(let offset):
-                hasher.combine(1)
-                hasher.combine(offset)
-            case .installed(let index):
-                hasher.combine(2)
-                hasher.combine(index.rawValue)
-            }
+        case .removed(let message): hasher.combine(message.answers)
+        case .voteRequest, .voteReply, .appendReply, .heartbeat, .heartbeatReply, .timeoutNow: break
         case .logDamaged: preconditionFailure("no disk of a model is damaged")
-        case .voteReply(let reply):
-            hasher.combine(2)
-            hasher.combine(reply.term.rawValue)
-            hasher.combine(reply.askedTerm.rawValue)
-            hasher.combine(reply.round)
-            hasher.combine(reply.isPreVote)
-            hasher.combine(reply.isGranted)
-        case .appendEntries(let request):
-            hasher.combine(3)
-            hasher.combine(request.term.rawValue)
-            hasher.combine(UInt64(request.stream))
-            hasher.combine(request.sequence)
-            hasher.combine(request.previous.term.rawValue)
-            hasher.combine(request.previous.index.rawValue)
-            hasher.combine(request.leaderCommit.rawValue)
-            request.entries.withUnsafeBytes { hasher.combine($0) }
-        case .appendReply(let reply):
-            hasher.combine(4)
-            hasher.combine(reply.term.rawValue)
-            hasher.combine(UInt64(reply.stream))
-            hasher.combine(reply.sequence)
-            switch reply.outcome {
-            case .matched(let index):
-                hasher.combine(1)
-                hasher.combine(index.rawValue)
-            case .conflict(let hint):
-                hasher.combine(2)
-                hasher.combine(hint.term.rawValue)
-                hasher.combine(hint.index.rawValue)
-            }
-        case .heartbeat(let heartbeat):
-            hasher.combine(5)
-            hasher.combine(heartbeat.term.rawValue)
-            hasher.combine(UInt64(heartbeat.stream))
-            hasher.combine(heartbeat.previous.term.rawValue)
-            hasher.combine(heartbeat.previous.index.rawValue)
-            hasher.combine(heartbeat.leaderCommit.rawValue)
-            hasher.combine(heartbeat.round)
-        case .heartbeatReply(let reply):
-            hasher.combine(6)
-            hasher.combine(reply.term.rawValue)
-            hasher.combine(UInt64(reply.stream))
-            hasher.combine(reply.round)
-            hasher.combine(reply.hasMatch)
-            hasher.combine(reply.accepted.rawValue)
-            hasher.combine(reply.matched.rawValue)
-        case .timeoutNow(let message):
-            hasher.combine(7)
-            hasher.combine(message.term.rawValue)
-            hasher.combine(message.last.term.rawValue)
-            hasher.combine(message.last.index.rawValue)
-        case .removed(let message):
-            hasher.combine(8)
-            hasher.combine(message.configuration.term.rawValue)
-            hasher.combine(message.configuration.index.rawValue)
-            hasher.combine(message.answers)
         case .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation:
             preconditionFailure("a model begins with a cluster that was formed")
         case .readIndex, .readIndexReply: preconditionFailure("in a model only leaders receive reads")
@@ -174,39 +97,5 @@ extension ModelMessage {
 }
 
 extension ModelMessage: CustomStringConvertible {
-    /// The message as text, such as `VoteRequest from 1 (term 3, last 2@2)`.
-    var description: String {
-        let body =
-            switch envelope.message {
-            case .voteRequest(let request): "term \(request.term), last \(request.last)"
-            case .voteReply(let reply):
-                "\(reply.isGranted ? "granted" : "refused") for term \(reply.askedTerm), in term \(reply.term)"
-            case .appendEntries(let request):
-                "term \(request.term), previous \(request.previous), "
-                    + "\((0..<request.entries.count).map { "\(request.entries.id(at: $0))" }), "
-                    + "commit \(request.leaderCommit)"
-            case .appendReply(let reply):
-                switch reply.outcome {
-                case .matched(let index): "term \(reply.term), matched \(index)"
-                case .conflict(let hint): "term \(reply.term), conflict, hint \(hint)"
-                }
-            case .heartbeat(let heartbeat):
-                "term \(heartbeat.term), round \(heartbeat.round), previous \(heartbeat.previous), "
-                    + "commit \(heartbeat.leaderCommit)"
-            case .heartbeatReply(let reply):
-                "term \(reply.term), round \(reply.round), matched \(reply.matched), accepted \(reply.accepted)"
-            case .installSnapshot(let request):
-                "term \(request.term), \(request.snapshot.id)"
-                    + (request.bytes.isEmpty ? ", offered" : ", \(request.bytes.count) from \(request.offset)")
-            case .installSnapshotReply(let reply):
-                switch reply.outcome {
-                case .wants(let offset): "term \(reply.term), wants \(reply.snapshot) from \(offset)"
-                case .installed(let index): "term \(reply.term), installed \(index)"
-                }
-            case .timeoutNow(let message): "term \(message.term), last \(message.last)"
-            case .removed(let message): "by configuration \(message.configuration)"
-            default: ""
-            }
-        return "\(envelope.message.name) from \(from + 1) (\(body))"
-    }
+    var description: String { "\(envelope.message.summary) (from node \(from + 1))" }
 }

@@ -29,12 +29,6 @@ package struct ModelReport: Sendable {
     package init(root: String) { self.root = root }
 
     package func count(of landmark: ModelLandmark) -> Int { landmarks[landmark.rawValue] }
-
-    /// An upper bound for the probability that two different states had equal 64-bit fingerprints, so that one was
-    /// skipped.
-    package var collisionProbability: Double {
-        Double(distinct) * Double(distinct) / 36_893_488_147_419_103_232
-    }
 }
 
 /// A shortest path to a state in which a property does not hold.

@@ -15,7 +15,6 @@ struct ModelFrontier: Sendable {
     init(nodes: Int) { self.nodes = nodes }
 
     var count: Int { numbers.count }
-    var wordCount: Int { words.count }
 
     mutating func append(_ state: ModelState, number: UInt32) {
         numbers.append(number)
