@@ -183,8 +183,14 @@ struct SimulateCommand: ParsableCommand {
                 + "(\(Int(Double(total.runs) / seconds * 3600)) seeds/h)")
         if let failure = total.failures.first { narrowDown(failure) }
         print("coverage:")
-        for point in CoveragePoint.allCases { print("  \(point) \(total.coverage[point])") }
-        let missing = total.coverage.missing.filter { total.runs >= Self.seedsToReach[$0, default: 200] }
+        let rows =
+            CoveragePoint.allCases.map { ("\($0)", total.coverage[$0], Self.seedsToReach[$0, default: 200]) }
+            + FaultKind.allCases.map { ("fault \($0)", total.coverage.faults[$0, default: 0], 200) }
+        var missing: [String] = []
+        for (name, count, seeds) in rows {
+            print("  \(name) \(count)")
+            if count == 0, total.runs >= seeds { missing.append(name) }
+        }
         if !missing.isEmpty { print("never occurred, so these seeds prove nothing about: \(missing)") }
         let holds = total.failures.isEmpty && missing.isEmpty
         print("\(total.runs) passed, \(holds ? 0 : max(1, total.failures.count)) failed")

@@ -38,7 +38,7 @@ extension ClusterCore {
             confusedNode = confusedNode ?? ConfusedNode(self)
             confusedNode?.staysUntil = world.now + fault.span
         }
-        world.coverage.add(fault.kind.coveragePoint)
+        world.coverage.faults[fault.kind, default: 0] += 1
     }
 
     // MARK: Processes

@@ -26,51 +26,6 @@ public enum FaultKind: String, CaseIterable, Sendable {
     /// A confused node connects (`ConfusedNode`).
     case confusedNode
 
-    var coveragePoint: CoveragePoint {
-        switch self {
-        case .crash: .faultCrash
-        case .crashLeader: .faultCrashLeader
-        case .crashAtEffect: .faultCrashAtEffect
-        case .crashAll: .faultCrashAll
-        case .restart: .faultRestart
-        case .pause: .faultPause
-        case .pauseLeader: .faultPauseLeader
-        case .partition: .faultPartition
-        case .partitionLeader: .faultPartitionLeader
-        case .cutOneWay: .faultCutOneWay
-        case .partialPartition: .faultPartialPartition
-        case .clog: .faultClog
-        case .slowLink: .faultSlowLink
-        case .loss: .faultLoss
-        case .duplication: .faultDuplication
-        case .reconnect: .faultReconnect
-        case .minorityLeader: .faultMinorityLeader
-        case .promiserRestart: .faultPromiserRestart
-        case .deafTransfer: .faultDeafTransfer
-        case .slowDisk: .faultSlowDisk
-        case .hangingDisk: .faultHangingDisk
-        case .failingSync: .faultFailingSync
-        case .fullDisk: .faultFullDisk
-        case .clockJump: .faultClockJump
-        case .clockDrift: .faultClockDrift
-        case .machineFailure: .faultMachineFailure
-        case .changeMembership: .faultChangeMembership
-        case .transfer: .faultTransfer
-        case .stepDown: .faultStepDown
-        case .snapshot: .faultSnapshot
-        case .compact: .faultCompact
-        case .rot: .faultRot
-        case .rotUnnoticed: .faultRotUnnoticed
-        case .rotUnderRepair: .faultRotUnderRepair
-        case .rotStranded: .faultRotStranded
-        case .wipe: .faultWipe
-        case .rollback: .faultRollback
-        case .wipeWithMark: .faultWipeWithMark
-        case .rollbackWithMark: .faultRollbackWithMark
-        case .confusedNode: .faultConfusedNode
-        }
-    }
-
     /// Whether the fault is an administrative call. These are not made where the number of damaged disks matters.
     var isAdministration: Bool { [.changeMembership, .transfer, .stepDown, .deafTransfer].contains(self) }
     var isDamage: Bool { [.wipe, .rollback, .wipeWithMark, .rollbackWithMark].contains(self) }

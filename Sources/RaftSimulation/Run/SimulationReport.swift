@@ -15,7 +15,7 @@ public struct SimulationReport: Sendable {
     public var events: Int
     /// A hash of all events. Equal for identical runs.
     public var fingerprint: UInt64
-    public var coverage: Coverage
+    package var coverage: Coverage
 }
 
 /// A property that did not hold in a run.

@@ -1,8 +1,8 @@
 import RaftCore
 
-/// Situations that must occur in a campaign of many seeds, or it proves less than it seems to: kinds of messages and
-/// faults, changes of role, outcomes of calls, and rare code paths.
-public enum CoveragePoint: Int, CaseIterable, Sendable {
+/// Situations that must occur in a campaign of many seeds, or it proves less than it seems to: kinds of messages,
+/// changes of role, outcomes of calls, and rare code paths.
+package enum CoveragePoint: Int, CaseIterable, Sendable {
     // Messages that arrived.
     case preVoteRequest, preVoteReply, voteRequest, voteReply, appendEntries, appendReply, heartbeat, heartbeatReply
     case timeoutNow, removed, installSnapshot, installSnapshotReply, logDamaged
@@ -50,16 +50,6 @@ public enum CoveragePoint: Int, CaseIterable, Sendable {
     // More damage than the rules can repair: without a quorum the nodes only had to report it; with one the cluster
     // continued.
     case tooFewLeft, enoughLeft
-    // Faults.
-    case faultCrash, faultCrashLeader, faultCrashAtEffect, faultCrashAll, faultRestart, faultPartition
-    case faultPartitionLeader, faultCutOneWay, faultPartialPartition, faultClog, faultSlowLink, faultLoss
-    case faultMinorityLeader, faultPromiserRestart, faultDeafTransfer
-    case faultDuplication, faultReconnect, faultSlowDisk, faultHangingDisk, faultFailingSync, faultFullDisk
-    case faultPause, faultPauseLeader, faultClockJump, faultClockDrift, faultMachineFailure, faultRot, faultWipe
-    case faultChangeMembership, faultTransfer, faultStepDown, faultSnapshot, faultCompact
-    case faultRollback, faultWipeWithMark, faultRollbackWithMark
-    case faultRotUnnoticed, faultRotUnderRepair, faultRotStranded
-    case faultConfusedNode
 }
 
 extension CoveragePoint {
@@ -73,20 +63,19 @@ extension CoveragePoint {
     }
 }
 
-/// The number of times that each point occurred.
-public struct Coverage: Sendable {
-    private var counts: [Int]
+/// The number of times that each point and each kind of fault occurred.
+package struct Coverage: Sendable {
+    private var counts = [Int](repeating: 0, count: CoveragePoint.allCases.count)
+    package internal(set) var faults: [FaultKind: Int] = [:]
 
-    public init() { counts = [Int](repeating: 0, count: CoveragePoint.allCases.count) }
+    package init() {}
 
-    public mutating func add(_ point: CoveragePoint, _ count: Int = 1) { counts[point.rawValue] += count }
+    mutating func add(_ point: CoveragePoint, _ count: Int = 1) { counts[point.rawValue] += count }
 
-    public subscript(_ point: CoveragePoint) -> Int { counts[point.rawValue] }
+    package subscript(_ point: CoveragePoint) -> Int { counts[point.rawValue] }
 
-    public mutating func merge(_ other: Coverage) {
+    package mutating func merge(_ other: Coverage) {
         for position in counts.indices { counts[position] += other.counts[position] }
+        faults.merge(other.faults, uniquingKeysWith: +)
     }
-
-    /// Points that never occurred.
-    public var missing: [CoveragePoint] { CoveragePoint.allCases.filter { self[$0] == 0 } }
 }
