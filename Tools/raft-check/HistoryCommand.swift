@@ -36,21 +36,6 @@ struct HistoryCommand: ParsableCommand {
             file.
             """)
 
-    /// The names of the formats on the command line.
-    enum Format: String, ExpressibleByArgument, CaseIterable {
-        case auto
-        case lines
-        case jepsen
-
-        var format: HistoryFormat {
-            switch self {
-            case .auto: .automatic
-            case .lines: .lines
-            case .jepsen: .jepsen
-            }
-        }
-    }
-
     @Argument(help: "The file, or - for standard input.", completion: .file())
     var file: String
 
@@ -58,7 +43,7 @@ struct HistoryCommand: ParsableCommand {
     var explain = false
 
     @Option(help: "The format of the file: auto, lines or jepsen.")
-    var format = Format.auto
+    var format = HistoryFormat.automatic
 
     @Option(help: ArgumentHelp("The maximum number of search steps for each key.", valueName: "steps"))
     var budget = 5_000_000
@@ -92,7 +77,7 @@ struct HistoryCommand: ParsableCommand {
             } else {
                 bytes = try Data(contentsOf: URL(fileURLWithPath: file))
             }
-            return try HistoryReader(file: file).read(bytes ?? Data(), format: format.format)
+            return try HistoryReader(file: file).read(bytes ?? Data(), format: format)
         } catch let error as HistoryFormatError {
             throw failure(error.description)
         } catch {
@@ -106,3 +91,5 @@ struct HistoryCommand: ParsableCommand {
         return ExitCode(64)
     }
 }
+
+extension HistoryFormat: ExpressibleByArgument {}

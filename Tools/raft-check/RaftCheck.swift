@@ -7,7 +7,6 @@ struct RaftCheck: AsyncParsableCommand {
         commandName: "raft-check",
         abstract: "Tests the consensus engine with simulations, a model checker and attacks, and checks histories.",
         subcommands: [
-            SimulateCommand.self, MutationsCommand.self, ModelCommand.self, HistoryCommand.self,
-            HistorySampleCommand.self, FuzzCommand.self,
+            SimulateCommand.self, MutationsCommand.self, ModelCommand.self, HistoryCommand.self, FuzzCommand.self,
         ])
 }

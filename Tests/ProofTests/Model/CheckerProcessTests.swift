@@ -1,4 +1,3 @@
-import Glibc
 import RaftProof
 import Testing
 
@@ -41,36 +40,12 @@ struct CheckerProcessTests {
         }
     }
 
-    @Test("A stale read is found among 20,000 operations of 50 clients")
-    func histories() throws {
-        var sample = SampleHistory()
-        sample.operations = 20_000
-        sample.clients = 50
-        sample.keys = 5
-        var operations = sample.make()
-        for isStale in [false, true] {
-            if isStale { #expect(SampleHistory.plantStaleRead(in: &operations) != nil) }
-            var writer = HistoryWriter()
-            try writer.record(operations)
-            let path = try temporaryFile(writer.drain())
-            defer { unlink(path) }
-            let (status, output) = try ReleaseProgram.run("history \(path)")
-            #expect(status == (isStale ? 1 : 0), "\(output)")
-            #expect(output.hasPrefix(isStale ? "not linearizable: " : "linearizable: "), "\(output)")
-        }
-    }
-
-    private func temporaryFile(_ text: String) throws -> String {
-        var path = Array("/tmp/raft-history-XXXXXX".utf8CString)
-        let descriptor = mkstemp(&path)
-        try #require(descriptor >= 0)
-        defer { close(descriptor) }
-        var rest = Array(text.utf8)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-            try #require(count > 0)
-            rest = rest.dropFirst(count)
-        }
-        return String(decoding: path.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    @Test(
+        "The history command reports its verdict in its exit code",
+        arguments: [("1", 0, "linearizable: "), ("nil", 1, "not linearizable: "), ("1 2", 64, "raft-check: -:4: ")])
+    func history(read: String, exitCode: Int32, start: String) throws {
+        let (status, output) = try ReleaseProgram.run(
+            "history -", input: "invoke 1 write x 1\nok 1 write x 1\ninvoke 2 read x\nok 2 read x \(read)")
+        #expect(status == exitCode && output.hasPrefix(start), "\(output)")
     }
 }

@@ -6,9 +6,10 @@ enum ReleaseProgram {
     static let path = getenv("RAFT_CHECK").map { String(cString: $0) }
 
     /// Runs the program. Returns its exit code and the text of both output streams.
-    static func run(_ arguments: String) throws -> (status: Int32, output: String) {
+    static func run(_ arguments: String, input: String = "") throws -> (status: Int32, output: String) {
         let program = try #require(path)
-        guard let pipe = popen("'\(program)' \(arguments) 2>&1", "r") else { return (-1, "cannot run \(program)") }
+        let command = "printf %s '\(input)' | '\(program)' \(arguments) 2>&1"
+        guard let pipe = popen(command, "r") else { return (-1, "cannot run \(program)") }
         var output: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 4096)
         while case let count = fread(&buffer, 1, buffer.count, pipe), count > 0 { output += buffer[..<count] }

@@ -139,46 +139,12 @@ struct HistoryFormatTests {
         #expect(complaint("INFO  jepsen.util - 0 :invoke :write").hasPrefix("f:1: an event has a process"))
     }
 
-    @Test("A written history is read back with its times", arguments: 0..<50)
+    @Test("A key or a value of any bytes is read as reports print it", arguments: 0..<50)
     func roundTrip(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
-        func bytes() -> String {
-            String(historyBytes: (0..<random.index(below: 6)).map { _ in UInt8(random.index(below: 256)) })
-        }
-        var sample = SampleHistory()
-        sample.seed = seed
-        sample.operations = 60
-        sample.keys = 3
-        sample.lost = 100
-        let names = Dictionary(uniqueKeysWithValues: (0..<3).map { ("key\($0)", "\($0)\(bytes())") })
-        let operations = sample.make().map { operation in
-            var operation = operation
-            operation.key = names[operation.key] ?? ""
-            if case .write(.some) = operation.action { operation.action = .write(random.chance(100) ? "nil" : bytes()) }
-            if operation.returned == nil, case .read = operation.action { operation.action = .read(nil) }
-            if operation.returned == nil, case .compareAndSet(let expected, let new, _) = operation.action {
-                operation.action = .compareAndSet(expected: expected, new: new, succeeded: false)
-            }
-            return operation
-        }
-        var writer = HistoryWriter(comment: "seed \(seed)")
-        try writer.record(operations)
-        let text = writer.drain()
-        #expect(text.utf8.allSatisfy { $0 == UInt8(ascii: "\n") || (0x20...0x7E).contains($0) })
-        #expect(writer.text.isEmpty)
-        let order: (HistoryOperation, HistoryOperation) -> Bool = {
-            ($0.process, $0.invoked) < ($1.process, $1.invoked)
-        }
-        #expect(try read(text).sorted(by: order) == operations.sorted(by: order), "seed \(seed)")
-    }
-
-    @Test("One process cannot have two operations in progress in a file")
-    func overlap() {
-        let operations = (0..<2).map {
-            HistoryOperation(process: 1, key: "x", action: .write("1"), invoked: UInt64($0), returned: 9)
-        }
-        var writer = HistoryWriter()
-        #expect(throws: HistoryFormatError.self) { try writer.record(operations) }
+        let text = String(historyBytes: (0..<random.index(below: 6)).map { _ in UInt8(random.index(below: 256)) })
+        let operations = try read("invoke 1 write \(HistoryText.token(text)) \(HistoryText.quoted(text))")
+        #expect(operations.map(\.key) == [text] && operations.map(\.action) == [.write(text)])
     }
 
     @Test("Any bytes can be kept in a string and read back, and different bytes are different strings")

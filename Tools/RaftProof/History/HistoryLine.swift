@@ -45,14 +45,14 @@ enum HistoryLine {
     }
 
     private static func isEvent(_ word: String) -> Bool {
-        word == HistoryWord.mismatch || HistoryEvent.Kind(rawValue: word) != nil
+        ["invoke", "ok", "mismatch", "fail", "unknown"].contains(word)
     }
 
     private static func meaning(
         of name: String, operation: String, values: [RegisterValue]
     ) throws(HistoryLineError) -> (ParsedEvent.Kind, ParsedEvent.Call) {
-        let answered = name == HistoryEvent.Kind.ok.rawValue
-        let isMismatch = name == HistoryWord.mismatch
+        let answered = name == "ok"
+        let isMismatch = name == "mismatch"
         let call: ParsedEvent.Call
         var read: RegisterValue?
         switch (operation, values.count) {
@@ -77,12 +77,12 @@ enum HistoryLine {
     }
 
     private static func usage(of name: String, operation: String) -> String {
-        if name == HistoryWord.mismatch {
+        if name == "mismatch" {
             return "only a cas can end in a mismatch; write mismatch PROCESS cas KEY EXPECTED NEW"
         }
         switch operation {
         case "read":
-            return name == HistoryEvent.Kind.ok.rawValue
+            return name == "ok"
                 ? "write ok PROCESS read KEY VALUE, with nil for no value" : "write \(name) PROCESS read KEY"
         case "write": return "write \(name) PROCESS write KEY VALUE"
         case "delete": return "write \(name) PROCESS delete KEY"

@@ -50,6 +50,29 @@ package struct HistoryReader: Sendable {
     }
 }
 
+/// A file format for recorded histories.
+package enum HistoryFormat: String, CaseIterable, Sendable {
+    /// Jepsen's format if a line has it, and otherwise `lines`.
+    case automatic = "auto"
+    /// One event per line: see <doc:Histories>.
+    case lines
+    /// The log of a Jepsen test on one register.
+    case jepsen
+}
+
+/// A history that cannot be read.
+package struct HistoryFormatError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// The name of the file.
+    package let file: String
+    /// The line, from 1.
+    package let line: Int
+    /// The error and how to correct it.
+    package let message: String
+
+    /// The error as `file:line: message`.
+    package var description: String { "\(file):\(line): \(message)" }
+}
+
 /// An error in one line.
 struct HistoryLineError: Error {
     let message: String
