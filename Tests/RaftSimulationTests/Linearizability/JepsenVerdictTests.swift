@@ -21,12 +21,7 @@ struct JepsenVerdictTests {
             let found = LinearizabilityChecker().check(operations)
             #expect(found.isLinearizable == (verdict[1] == "true"), "\(file): \(found)")
             guard case .violation(let violation) = found else { continue }
-            let timed = violation.operations.map {
-                TimedOperation(
-                    RegisterModel.Operation($0.action, isOpen: $0.returned == nil), invoked: $0.invoked,
-                    returned: $0.returned)
-            }
-            #expect(LinearizabilitySearch(RegisterModel()).run(timed) == .notLinearizable, "\(file): \(violation)")
+            #expect(RegisterModel.search(violation.operations) == .notLinearizable, "\(file): \(violation)")
         }
     }
 }

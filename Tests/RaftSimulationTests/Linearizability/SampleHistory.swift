@@ -1,25 +1,23 @@
-package import RaftSimulation
+import RaftSimulation
 import RaftTesting
 
 /// Generates a history that is linearizable by construction, to test and measure a checker. Each operation takes
 /// effect at one instant between its call and its return.
-package struct SampleHistory {
+struct SampleHistory {
     /// The number of operations.
-    package var operations = 1_000
+    var operations = 1_000
     /// The number of clients, each with one operation in progress.
-    package var clients = 10
+    var clients = 10
     /// The number of keys.
-    package var keys = 1
+    var keys = 1
     /// The number of different values; `nil` for a new value with every write.
-    package var values: Int?
+    var values: Int?
     /// The operations without an answer, in thousandths. Half of them take effect, the others never do.
-    package var lost: UInt64 = 10
+    var lost: UInt64 = 10
     /// The share of compare-and-set operations, in thousandths.
-    package var swaps: UInt64 = 150
+    var swaps: UInt64 = 150
     /// The random seed.
-    package var seed: UInt64 = 1
-
-    package init() {}
+    var seed: UInt64 = 1
 
     private struct Call {
         var operation: HistoryOperation
@@ -27,7 +25,7 @@ package struct SampleHistory {
     }
 
     /// Returns the operations in the order in which they took effect.
-    package func make() -> [HistoryOperation] {
+    func make() -> [HistoryOperation] {
         var random = SeededRandom(seed: seed)
         var calls: [Call] = []
         var free = [UInt64](repeating: 0, count: max(1, clients))
@@ -89,7 +87,7 @@ package struct SampleHistory {
     /// its index, or `nil` if there is no suitable read. Every write of the history must have a new value.
     ///
     /// - Parameter fraction: the position in the history where the search starts, from 0 to 1.
-    package static func plantStaleRead(in operations: inout [HistoryOperation], at fraction: Double = 0.8) -> Int? {
+    static func plantStaleRead(in operations: inout [HistoryOperation], at fraction: Double = 0.8) -> Int? {
         let start = min(operations.count, max(0, Int(Double(operations.count) * fraction)))
         for index in operations.indices[start...] {
             let read = operations[index]

@@ -1,4 +1,3 @@
-import RaftProof
 import Testing
 
 @testable import RaftSimulation

@@ -1,4 +1,3 @@
-import RaftProof
 import RaftTesting
 import Testing
 
@@ -38,12 +37,7 @@ struct LinearizabilityCheckerTests {
             let found = search.run(stepBudget: 100_000)
             #expect(found == (expected ? .linearizable : .notLinearizable), "seed \(seed): \(operations)")
 
-            let timed = operations.map {
-                TimedOperation(
-                    RegisterModel.Operation($0.action, isOpen: $0.returned == nil), invoked: $0.invoked,
-                    returned: $0.returned)
-            }
-            let plain = LinearizabilitySearch(RegisterModel(initial: initial)).run(timed)
+            let plain = RegisterModel.search(operations, initial: initial)
             #expect(plain == (expected ? .linearizable : .notLinearizable), "seed \(seed): \(operations)")
             guard case .violation(let violation) = verdict else { continue }
             let reason = ExhaustiveChecker(operations: violation.operations)
@@ -72,12 +66,7 @@ struct LinearizabilityCheckerTests {
             if case .compareAndSet(let expected, let new, let did) = operations[index].action {
                 operations[index].action = .compareAndSet(expected: expected, new: new, succeeded: !did)
             }
-            let timed = operations.map {
-                TimedOperation(
-                    RegisterModel.Operation($0.action, isOpen: $0.returned == nil), invoked: $0.invoked,
-                    returned: $0.returned)
-            }
-            let plain = LinearizabilitySearch(RegisterModel()).run(timed)
+            let plain = RegisterModel.search(operations)
             guard case .undecided = plain else {
                 #expect(check(operations).isLinearizable == (plain == .linearizable), "seed \(sample.seed)")
                 if plain == .notLinearizable { violations += 1 }
