@@ -9,7 +9,7 @@ struct CheckerProcessTests {
         let (status, output) = try ReleaseProgram.run(
             "model --nodes 3 --root led --terms 1 --entries 1 --depth 13 --landmarks")
         #expect(status == 0)
-        // A debug build must find the same number of states.
+        // Another exploration must find the same number of states.
         var options = ModelOptions(root: try #require(ModelRoot.named("led", nodes: 3)))
         options.budget = ModelBudget(terms: 1, entries: 1)
         options.depth = 13

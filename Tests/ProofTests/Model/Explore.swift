@@ -1,7 +1,7 @@
 import RaftProof
 import Testing
 
-/// Explores a small model in a debug build.
+/// Explores a small model.
 func explore(
     _ root: String, nodes: Int = 3, within budget: ModelBudget, depth: Int,
     changing change: (inout ModelOptions) -> Void = { _ in }

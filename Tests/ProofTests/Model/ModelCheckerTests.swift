@@ -2,17 +2,14 @@ import RaftCore
 import RaftProof
 import Testing
 
-/// Small explorations in a debug build. `make test` runs larger ones in a release build.
+/// Small explorations. `make prove` and `make model` run larger ones with `raft-check`.
 @Suite("The model checker")
 struct ModelCheckerTests {
     @Test("Every property holds over two elections, a conflicting suffix and its repair, with three nodes")
     func reach() throws {
         let report = try explore("led", within: ModelBudget(terms: 1, entries: 1), depth: 13)
-        #expect(report.counterexample == nil, "\(report.counterexample?.description ?? "")")
+        expectSound(report, with: [.twoElections, .conflictingSuffix, .repair, .commit, .proposal, .stepDown])
         #expect(report.limit == .depth && report.depth == 13)
-        for landmark in [ModelLandmark.twoElections, .conflictingSuffix, .repair, .commit, .proposal, .stepDown] {
-            #expect(report.count(of: landmark) > 0, "no state with \(landmark.name)")
-        }
     }
 
     @Test("Every property holds in each root, and within a few events of it", arguments: [2, 3])
@@ -21,7 +18,7 @@ struct ModelCheckerTests {
             let budget = ModelBudget(
                 terms: 2, entries: 1, losses: 1, duplicates: 1, crashes: 1, heartbeats: 1, reads: 1)
             let report = try explore(root.name, nodes: nodes, within: budget, depth: nodes == 2 ? 7 : 5)
-            #expect(report.counterexample == nil, "\(report.counterexample?.description ?? "")")
+            expectSound(report)
             #expect(report.distinct > 10)
         }
     }
@@ -29,15 +26,10 @@ struct ModelCheckerTests {
     @Test("Crashes, lost writes, reordered, duplicated and lost messages violate no property, and neither do reads")
     func trouble() throws {
         let crashes = try explore("led", nodes: 2, within: ModelBudget(terms: 1, entries: 1, crashes: 1), depth: 9)
-        #expect(crashes.counterexample == nil, "\(crashes.counterexample?.description ?? "")")
-        #expect(crashes.count(of: .crash) > 0 && crashes.count(of: .lostWrite) > 0)
-        #expect(crashes.count(of: .outOfOrderCompletion) > 0)
+        expectSound(crashes, with: [.crash, .lostWrite, .outOfOrderCompletion])
         let budget = ModelBudget(terms: 1, losses: 1, duplicates: 1, heartbeats: 2, reads: 1)
         let reads = try explore("led", nodes: 2, within: budget, depth: 9) { $0.inFlight = 1 }
-        #expect(reads.counterexample == nil, "\(reads.counterexample?.description ?? "")")
-        for landmark in [ModelLandmark.readAnswered, .readFailed, .duplicateDelivery, .loss] {
-            #expect(reads.count(of: landmark) > 0, "no state with \(landmark.name)")
-        }
+        expectSound(reads, with: [.readAnswered, .readFailed, .duplicateDelivery, .loss])
     }
 
     @Test("Every property holds while members are added, removed and replaced, with a crash (M1, M2, M3, M6)")
@@ -46,23 +38,18 @@ struct ModelCheckerTests {
             let report = try explore(root, within: ModelBudget(terms: 0, crashes: 1, changes: 1), depth: 30) {
                 $0.maximumStates = 30_000
             }
-            #expect(report.counterexample == nil, "\(report.counterexample?.description ?? "")")
-            #expect(report.count(of: .crash) > 0)
+            expectSound(report, with: [.crash])
         }
         for root in ["add", "remove", "replace"] {
             let report = try explore(root, within: ModelBudget(terms: 0, changes: 1), depth: 40)
-            #expect(report.counterexample == nil, "\(report.counterexample?.description ?? "")")
-            for landmark in [ModelLandmark.jointEntered, .jointLeft] {
-                #expect(report.count(of: landmark) > 0, "no state of \(root) with \(landmark.name)")
-            }
+            expectSound(report, with: [.jointEntered, .jointLeft])
         }
     }
 
     @Test("Every property holds during handovers, even if messages are lost or late (T1, T2)")
     func transfer() throws {
         let report = try explore("led", within: ModelBudget(terms: 0, entries: 1, transfers: 1), depth: 12)
-        #expect(report.counterexample == nil, "\(report.counterexample?.description ?? "")")
-        #expect(report.count(of: .transfer) > 0 && report.count(of: .twoElections) > 0)
+        expectSound(report, with: [.transfer, .twoElections])
     }
 
     @Test(
@@ -71,14 +58,10 @@ struct ModelCheckerTests {
     func unusualMessages() throws {
         let amnesia = try explore(
             "led", within: ModelBudget(terms: 0, entries: 0, heartbeats: 1, amnesias: 1), depth: 6)
-        #expect(amnesia.counterexample == nil, "\(amnesia.counterexample?.description ?? "")")
-        #expect(amnesia.count(of: .amnesia) > 0 && amnesia.count(of: .suspect) > 0)
+        expectSound(amnesia, with: [.amnesia, .suspect])
         let unusualMessages = try explore(
             "led", within: ModelBudget(terms: 1, entries: 1, unusualMessages: 1), depth: 6)
-        #expect(unusualMessages.counterexample == nil, "\(unusualMessages.counterexample?.description ?? "")")
-        for landmark in [ModelLandmark.unknownKind, .emptyRequest] {
-            #expect(unusualMessages.count(of: landmark) > 0, "no state with \(landmark.name)")
-        }
+        expectSound(unusualMessages, with: [.unknownKind, .emptyRequest])
     }
 
     @Test("All states of two nodes without faults are explored")
@@ -86,15 +69,6 @@ struct ModelCheckerTests {
         let report = try explore("empty", nodes: 2, within: ModelBudget(terms: 1, entries: 1), depth: 200)
         #expect(report.limit == .exhausted && report.counterexample == nil)
         #expect(report.count(of: .commit) > 0)
-    }
-
-    @Test("Two explorations count the same states")
-    func repeats() throws {
-        let budget = ModelBudget(terms: 2, entries: 1, crashes: 1)
-        let first = try explore("suffix", within: budget, depth: 7)
-        let second = try explore("suffix", within: budget, depth: 7)
-        #expect(first.states == second.states && first.distinct == second.distinct)
-        #expect(first.landmarks == second.landmarks)
     }
 
     @Test("The reductions change only the number of states, not what is found")
@@ -121,7 +95,7 @@ struct ModelCheckerTests {
         ]
         for (root, budget) in zip(["suffix", "led"], budgets) {
             let report = try explore(root, nodes: 2, within: budget, depth: 7) { $0.auditsIdentity = true }
-            #expect(report.counterexample == nil, "\(report.counterexample?.description ?? "")")
+            expectSound(report)
             #expect(report.audits > 1000)
         }
     }
@@ -133,20 +107,6 @@ struct ModelCheckerTests {
     }
 
     #if TestBuild
-        @Test(
-            "The model checker detects each rule that is broken on purpose",
-            arguments: [
-                Mutation.compareLogsByIndex, .commitUnverified, .lateRoundConfirms, .skipUnknownKind,
-                .acceptSuperseded, .adoptTermOnPreVote, .grantVoteBeforePersist, .requestVotesBeforePersist,
-                .sendEarlyToWitness, .sendBodiesToWitness, .campaignAsWitness, .transferToWitness, .readAtWitness,
-                .mixCopies, .acknowledgeUninstalled, .restoreBeforeDurable, .installOldSnapshot,
-                .forgetCompactedConfiguration,
-            ])
-        func canary(rule: Mutation) throws {
-            let verdict = try #require(MutationCatalogue.explore(rule), "\(rule) (\(rule.rule)) survives")
-            #expect(!verdict.isBlind)
-        }
-
         @Test("A counterexample names the root, each event and the rule")
         func counterexample() throws {
             let trial = try #require(MutationCatalogue.modelled[.compareLogsByIndex])

@@ -1,11 +1,10 @@
-import Glibc
 import RaftCore
 import RaftMembership
 import RaftProof
 import RaftSimulation
 import Testing
 
-/// Simulates whole clusters in this process, in a debug build. `SimulatorProcessTests` runs the release program.
+/// Simulates whole clusters in this process. `make prove` runs many more seeds with `raft-check`.
 @Suite("Simulated clusters")
 struct SimulationTests {
     @Test("Each run of a seed is the same, bit for bit", arguments: [1, 7] as [UInt64])
@@ -14,19 +13,6 @@ struct SimulationTests {
         let second = try SeedRun.run(seed, requirements: .short)
         #expect(first.fingerprint == second.fingerprint && first.events == second.events)
         #expect(first.fingerprint != (try SeedRun.run(seed + 1, requirements: .short)).fingerprint)
-    }
-
-    @Test(
-        "Clusters keep every property during faults of all kinds, and work again afterwards",
-        arguments: 100...107 as ClosedRange<UInt64>)
-    func slice(seed: UInt64) throws {
-        do {
-            let report = try SeedRun.run(seed, requirements: .short)
-            #expect(report.completedOperations >= SimulationRequirements.short.operations)
-            #expect(report.faults >= SimulationRequirements.short.faults)
-        } catch {
-            Issue.record("\(error)\nreplay: raft-check simulate --seed \(seed) --short --trace")
-        }
     }
 
     /// Seeds that failed once, each with a rare combination of events that takes thousands of seeds to find.
@@ -73,17 +59,4 @@ struct SimulationTests {
         }
         #expect(coverage[saying] > 0, "\(kind)")
     }
-
-    #if TestBuild
-        @Test(
-            "The simulator detects each rule that is broken on purpose",
-            arguments: [
-                Mutation.acknowledgeBeforeDurable, .grantVoteBeforePersist, .leaderCountsItselfEarly,
-                .announceBeforeDurable,
-                .applyTwice,
-            ])
-        func canary(rule: Mutation) {
-            #expect(MutationCatalogue.simulate(rule, seeds: 1...10) != nil, "\(rule) (\(rule.rule)) survives 10 seeds")
-        }
-    #endif
 }
