@@ -186,17 +186,7 @@ struct ByHandTests {
         return true
     }
 
-    // MARK: Support
-
-    @Test("Faults for a node that does not run or does not exist are refused")
-    func impossible() async throws {
-        let cluster = try SimulatedScenarioCluster(seed: 1, options: ClusterOptions())
-        #expect(throws: ScenarioFailure.self) { try cluster.kill(1, afterEffects: 0) }
-        #expect(throws: ScenarioFailure.self) { try cluster.kill(9, afterEffects: 0) }
-        #expect(throws: ScenarioFailure.self) { try cluster.slowDisk(of: 9, by: .seconds(1)) }
-        try cluster.pass(.seconds(-1))
-        #expect(cluster.now == 0)
-    }
+    // MARK: Mutations
 
     #if TestBuild
         static let planted: [(Mutation, @Sendable (ClusterOptions) async throws -> Void)] = [

@@ -25,11 +25,7 @@ extension Scenario {
         }
         let next = try await run.leader()
         try await run.compact(next, beyond: try await run.cluster.status(next)?.purgedIndex ?? held)
-        try await run.cluster.kill(next)
-        _ = try await run.leader(among: run.others(than: next))
-        try await run.serves("without node \(next)")
-        try await run.cluster.start(next)
-        try await run.catchesUp(next)
+        try await run.lose(leader: next)
     }
 
     /// A follower comes back with an empty disk. It has no vote and counts in no quorum until it has caught up (rule
@@ -47,11 +43,6 @@ extension Scenario {
         try await run.catchesUp(victim)
         try await run.serves("with node \(victim) as a learner")
         try await run.setMembers(run.nodes)
-        let next = try await run.leader()
-        try await run.cluster.kill(next)
-        _ = try await run.leader(among: run.others(than: next))
-        try await run.serves("without node \(next)")
-        try await run.cluster.start(next)
-        try await run.catchesUp(next)
+        try await run.lose(leader: try await run.leader())
     }
 }

@@ -2,12 +2,7 @@ extension Scenario {
     /// The leader is killed twice and restarted.
     package static let loseTheLeader = Scenario("Lose the leader under load") { run in
         for _ in 1...2 {
-            let leader = try await run.leader()
-            try await run.cluster.kill(leader)
-            _ = try await run.leader(among: run.others(than: leader))
-            try await run.serves("without node \(leader)")
-            try await run.cluster.start(leader)
-            try await run.catchesUp(leader)
+            try await run.lose(leader: try await run.leader())
         }
     }
 

@@ -19,20 +19,16 @@ package final class ScenarioRun {
     /// Returns every member except one.
     package func others(than node: NodeID) -> [NodeID] { nodes.filter { $0 != node } }
 
-    /// Waits for a condition and records how long that took.
+    /// Waits for a condition.
     package func wait(for what: String, until condition: () async throws -> Bool) async throws {
-        let begin = cluster.now
         try await cluster.advance(what, until: condition)
         lastStep = what
-        report.steps.append(ScenarioReport.Step(name: what, nanoseconds: cluster.now &- begin))
     }
 
     /// Returns the current leader, or waits for the next one.
     package func leader(among candidates: [NodeID]? = nil) async throws -> NodeID {
-        let begin = cluster.now
         let leader = try await cluster.leader(among: candidates)
         lastStep = "node \(leader) leads"
-        report.steps.append(ScenarioReport.Step(name: lastStep, nanoseconds: cluster.now &- begin))
         return leader
     }
 
@@ -51,6 +47,15 @@ package final class ScenarioRun {
             }
             return status.term == leader.term && status.leader != nil && status.appliedIndex >= leader.commitIndex
         }
+    }
+
+    /// Kills a leader, waits until the others serve clients, and starts it again.
+    func lose(leader: NodeID) async throws {
+        try await cluster.kill(leader)
+        _ = try await self.leader(among: others(than: leader))
+        try await serves("without node \(leader)")
+        try await cluster.start(leader)
+        try await catchesUp(leader)
     }
 
     /// Starts every member and the load.

@@ -50,7 +50,7 @@ final class SimulatedScenarioCluster: ScenarioCluster {
             options, seed: seed, mutation: mutation, trace: TraceRecorder(listener: trace), isStarted: false,
             makeMachine: { ScenarioMachine() })
         formation = cluster.core.nodes.prefix(options.nodes).map(\.id)
-        self.timeout = timeout.wholeNanoseconds
+        self.timeout = timeout.nanoseconds
         clients = SimulatedScenarioClients(cluster, history, random: SeededRandom(seed: seed ^ 0x5CE7))
     }
 
@@ -193,6 +193,32 @@ final class SimulatedScenarioCluster: ScenarioCluster {
         guard try run(for: 2 * SimulatedScenarioClients.limit, until: { !clients.isWorking }) else {
             throw ScenarioFailure(.level, "some clients never got an answer")
         }
+    }
+
+    // MARK: What a real cluster cannot do
+
+    /// Lets simulated time pass. The cost depends on the number of events and not on the time: a hundred quiet days
+    /// with rare heartbeats take a moment.
+    /// - Throws: `ScenarioFailure` of kind `property` if a property does not hold.
+    func pass(_ span: Duration) throws { try run(for: span.nanoseconds) }
+
+    /// Delays every later write of a node by this time, until the next call with zero. The delay stays when the node
+    /// restarts.
+    /// - Throws: `ScenarioFailure` of kind `level` if the node does not exist.
+    func slowDisk(of node: NodeID, by delay: Duration) throws {
+        try find(node).disk.extraDelay = delay.nanoseconds
+    }
+
+    /// Kills a running node just before one of its next effects: a message, a write, a timer, or work for a queue.
+    /// Use each number in turn to kill a node at every point of a story; `status` shows whether it has happened yet.
+    /// A restart cancels it.
+    /// - Parameter number: the number of effects that the process still completes.
+    /// - Throws: `ScenarioFailure` of kind `level` if the node does not exist or does not run.
+    func kill(_ node: NodeID, afterEffects number: Int) throws {
+        guard let process = try find(node).process else {
+            throw ScenarioFailure(.level, "node \(node) cannot be killed: it does not run")
+        }
+        process.boundariesLeft = max(0, number)
     }
 
     // MARK: Time
