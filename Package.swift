@@ -75,7 +75,7 @@ let sources: [Target] = [
     module("RaftPlatform"),
 
     // For tests, ours and those of users.
-    module("RaftTesting", core + ["CRaftChecksum", lifecycle, logging]),
+    module("RaftTesting", core + ["RaftPlatform", "CRaftChecksum", lifecycle, logging]),
     module("RaftSimulation", core + ["RaftTesting", "RaftMemory"]),
     module("RaftCrashRecorder", ["RaftTesting"], c: "CRaftCrashRecorder"),
     .target(name: "CRaftCrashRecorder", path: "Sources/RaftCrashRecorder/CRaftCrashRecorder"),

@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import RaftTesting
 import RaftTracing
 import Synchronization
@@ -34,8 +35,8 @@ struct ReadingTests {
                 commits.add(1, ordering: .releasing)
             }
         }
-        let writer = try environment.read { transaction -> CheckThread in
-            let writer = CheckThread(rewrite)
+        let writer = try environment.read { transaction -> WorkerThread in
+            let writer = WorkerThread(running: rewrite)
             while commits.load(ordering: .acquiring) == 0 { sched_yield() }
             // The other commits get as long as commits of another storage take.
             let other = try TemporaryDirectory()
@@ -45,7 +46,7 @@ struct ReadingTests {
             #expect(try transaction.position(of: 3, in: table) == LogID(term: 1, index: 3))
             return writer
         }
-        writer.join()
+        writer.stopAndJoin()
         #expect(try storage.recover(.first).terms.last == LogID(term: 6, index: 5))
     }
 
@@ -69,14 +70,14 @@ struct ReadingTests {
                 reads.add(1, ordering: .relaxed)
             }
         }
-        let readers = [CheckThread(read), CheckThread(read)]
+        let readers = [WorkerThread(running: read), WorkerThread(running: read)]
         for _ in 0..<60 {
             let next = LogIndex(committed.load(ordering: .relaxed) + 1)
             try storage.commit([StorageBatch(group: .first, entries: commands(next, 40, size: 500))])
             committed.store(next.rawValue + 39, ordering: .releasing)
         }
         done.store(true, ordering: .releasing)
-        for reader in readers { reader.join() }
+        for reader in readers { reader.stopAndJoin() }
         #expect(wrong.load(ordering: .relaxed) == 0)
         #expect(reads.load(ordering: .relaxed) > 0)
         #expect(try storage.recover(.first).terms.last.index.rawValue == 10 + 60 * 40)

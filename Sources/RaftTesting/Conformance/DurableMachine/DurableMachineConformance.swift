@@ -1,4 +1,5 @@
 public import RaftCore
+import RaftPlatform
 
 /// Tests the files of a durable state machine: restarts, and crashes between and during transactions.
 ///
@@ -57,7 +58,7 @@ public struct DurableMachineConformance<Machine: DurableStateMachine>: Sendable 
             let steps = (0..<max(1, options.commands / 10)).flatMap { number in
                 number % 3 == 2 ? [DurableMachineStep.apply(number), .save] : [.apply(number)]
             }
-            try await CheckThread.run {
+            try await WorkerThread.run {
                 try findShortestHistory(steps, attempts: 100) { steps in
                     let trial = try DurableMachineTrial(self, property)
                     try check.run(trial, steps)

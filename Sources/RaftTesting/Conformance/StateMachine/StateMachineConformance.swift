@@ -1,4 +1,5 @@
 public import RaftCore
+import RaftPlatform
 
 /// Tests a state machine: that it is deterministic, that copies are independent, and that codecs and snapshots keep
 /// everything.
@@ -79,7 +80,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             of: "state machine", seed: options.seed, properties, basics: [.equalOutputs, .equalStates], only: names
         ) { property in
             guard let check = checks.first(where: { $0.property == property }) else { return }
-            try await CheckThread.run {
+            try await WorkerThread.run {
                 for run in 0..<options.runs {
                     try findShortestHistory(Array(0..<options.commands)) { positions in
                         var trial = StateMachineTrial(

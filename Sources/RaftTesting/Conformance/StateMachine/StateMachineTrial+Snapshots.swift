@@ -1,4 +1,5 @@
 import RaftCore
+import RaftPlatform
 
 extension StateMachineTrial {
     func equalViews() throws {
@@ -24,7 +25,7 @@ extension StateMachineTrial {
         let beside = try view(of: machine)
         let later = try view(of: machine)
         let found = Shared<String?>(nil)
-        let writer = CheckThread {
+        let writer = WorkerThread {
             do {
                 for _ in 0..<3 {
                     if try beside.bytes() != bytes { found.value = "its bytes differ" }
@@ -34,7 +35,7 @@ extension StateMachineTrial {
             }
         }
         for command in commands[half...] { _ = try apply(command, to: &machine) }
-        writer.join()
+        writer.stopAndJoin()
         if let problem = found.value {
             throw failure(
                 "a snapshot that was taken after command \(half) was written while more commands were applied: "

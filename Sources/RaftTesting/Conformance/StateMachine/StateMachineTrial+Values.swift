@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 extension StateMachineTrial {
     func refusals() throws { _ = try machine(after: commands()) }
@@ -170,13 +171,13 @@ extension StateMachineTrial {
         let expected = try self.machine(after: commands[..<half])
         let difference = suite.difference
         let found = Shared<String?>(nil)
-        let reader = CheckThread {
+        let reader = WorkerThread {
             for _ in 0..<3 {
                 if let difference = difference(copy, expected) { found.value = difference }
             }
         }
         for command in commands[half...] { _ = try apply(command, to: &machine) }
-        reader.join()
+        reader.stopAndJoin()
         if let difference = found.value {
             throw failure("a copy that another thread read changed with the state machine: \(difference)")
         }

@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 import Synchronization
 
 /// One thread that commits, and two that read the same storage.
@@ -33,14 +34,14 @@ final class ReadingBesideCommits: Sendable {
 
     /// Commits on the calling thread and reads on two new ones.
     func run() throws {
-        let readers = (0..<2).map { reader in CheckThread { self.read(as: reader) } }
+        let readers = (0..<2).map { reader in WorkerThread { self.read(as: reader) } }
         defer {
             progress.withLock { $0.isOver = true }
-            for reader in readers { reader.join() }
+            for reader in readers { reader.stopAndJoin() }
         }
         try commitAll()
         progress.withLock { $0.isOver = true }
-        for reader in readers { reader.join() }
+        for reader in readers { reader.stopAndJoin() }
         if let failure = progress.withLock({ $0.failure }) { throw failure }
     }
 

@@ -1,4 +1,5 @@
 public import RaftCore
+import RaftPlatform
 
 /// Tests a storage: every operation, reopening after each, limits, wrong calls, reading during commits, damage, crashes
 /// at any system call, and calls that fail.
@@ -35,7 +36,7 @@ public struct StorageConformance: Sendable {
             of: "storage", seed: options.seed, properties, only: names
         ) { property in
             guard let check = Self.checks.first(where: { $0.property == property }) else { return }
-            try await CheckThread.run {
+            try await WorkerThread.run {
                 let trial = try StorageTrial(property, options: options, open: open)
                 defer { trial.close() }
                 try check.run(trial)
