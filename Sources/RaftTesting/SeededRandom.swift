@@ -23,5 +23,5 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
     public mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[index(below: choices.count)] }
 
     /// Returns a new generator. Drawing from it does not affect this one.
-    public mutating func fork() -> SeededRandom { SeededRandom(seed: next()) }
+    package mutating func fork() -> SeededRandom { SeededRandom(seed: next()) }
 }

@@ -16,7 +16,7 @@ struct ConformanceTests {
             state: { Array($0.entries) }
         ).check()
         try report.requireConformance()
-        #expect(report.outcomes.allSatisfy { $0.outcome == .held }, "\(report)")
+        #expect(report.skipped.isEmpty, "\(report)")
     }
 
     /// Uses few keys, so that commands meet. Some keys are empty: such commands cannot be encoded and never reach the

@@ -6,21 +6,22 @@ public struct ClusterOptions: Sendable {
     public var nodes = 3
     /// The number of further nodes that are not members and can be added.
     public var spares = 0
-    /// The number of nodes, counted from the last, that are learners. Only for a cluster that is already formed.
+    /// The number of nodes, counted from the last, that are learners.
     public var learners = 0
-    /// The number of voters, counted from the last, that are witnesses. Only for a cluster that is already formed.
+    /// The number of voters, counted from the last, that are witnesses.
     public var witnesses = 0
-    /// Whether the cluster starts with a committed configuration. Otherwise pristine nodes are told to form one.
-    public var isFormed = true
-    public var networkDelay: ClosedRange<UInt64> = 100_000...2_000_000
-    public var loss: UInt64 = 0
-    public var duplication: UInt64 = 0
-    public var stragglers: UInt64 = 0
+    /// Whether the cluster starts with a committed configuration. Otherwise pristine nodes are told to form one,
+    /// without learners and witnesses.
+    package var isFormed = true
+    package var networkDelay: ClosedRange<UInt64> = 100_000...2_000_000
+    package var loss: UInt64 = 0
+    package var duplication: UInt64 = 0
+    package var stragglers: UInt64 = 0
     /// The bytes of entries and snapshots that one node can send to another in a second; 0 for no limit.
-    public var bandwidth: UInt64 = 0
+    package var bandwidth: UInt64 = 0
     /// The time from the submission of a write until it is durable.
-    public var diskDelay: ClosedRange<UInt64> = 50_000...3_000_000
-    public var applyDelay: ClosedRange<UInt64> = 10_000...500_000
+    package var diskDelay: ClosedRange<UInt64> = 50_000...3_000_000
+    package var applyDelay: ClosedRange<UInt64> = 10_000...500_000
     /// Whether the state machine runs on the driver's own queue.
     public var appliesInline = false
     /// The maximum error of a node's clock rate, at most 100 thousandths.

@@ -1,5 +1,5 @@
 /// A kind of fault. The names appear in the coverage table and in the list of a failing seed.
-public enum FaultKind: String, CaseIterable, Sendable {
+package enum FaultKind: String, CaseIterable, Sendable {
     // Processes.
     case crash, crashLeader, crashAtEffect, crashAll, restart, pause, pauseLeader
     // Network.
@@ -36,10 +36,10 @@ public enum FaultKind: String, CaseIterable, Sendable {
 /// One fault in the plan of a seed. The affected node may depend on the leader at that time.
 public struct PlannedFault: Hashable, Sendable, CustomStringConvertible {
     /// The fault's number in the plan.
-    public var number: Int
+    package var number: Int
     /// The start, in simulated nanoseconds from the beginning.
-    public var at: UInt64
-    public var kind: FaultKind
+    package var at: UInt64
+    package var kind: FaultKind
     var node: Int
     var other: Int
     /// The duration in nanoseconds.

@@ -8,12 +8,12 @@ public struct SimulationPlan: Sendable {
     public var clients: Int
     /// The number of clients, counted from the last, that only read by lease. They do not wait for a quorum, so they
     /// show how long a lease lasts.
-    public var leaseReaders: Int
+    package var leaseReaders: Int
     /// The time between two calls of a client, in nanoseconds.
-    public var thinkTime: ClosedRange<UInt64>
+    package var thinkTime: ClosedRange<UInt64>
     /// The length of a client's pause after about twenty calls, in nanoseconds, so that there are quiet times; nil
     /// for no pauses.
-    public var rest: ClosedRange<UInt64>?
+    package var rest: ClosedRange<UInt64>?
     /// The faults in order of time. Remove some to find out which ones matter.
     public var faults: [PlannedFault]
     /// The time when faults end, in simulated nanoseconds; nil to continue until the requirements are met. Use it to
@@ -21,7 +21,7 @@ public struct SimulationPlan: Sendable {
     public var end: UInt64?
     /// Whether more nodes lose data than the cluster tolerates. Then the run only checks that no wrong answers are
     /// given.
-    public var isOverBudget: Bool
+    package var isOverBudget: Bool
 
     static let second: UInt64 = 1_000_000_000
     /// The time for which faults are planned. A run rarely needs all of it.

@@ -58,8 +58,7 @@ package enum HistoryText {
 }
 
 extension String {
-    /// Creates a string that represents any bytes. Different bytes give different strings, and ``historyBytes``
-    /// returns the bytes.
+    /// Creates a string that represents any bytes. Different bytes give different strings.
     ///
     /// Valid UTF-8 is used unchanged. Other bytes become U+10FFFF, which no text uses, and their hexadecimal digits.
     public init(historyBytes bytes: some Collection<UInt8>) {
@@ -77,7 +76,7 @@ extension String {
     }
 
     /// The bytes that this string represents in a history: those given to ``init(historyBytes:)``.
-    public var historyBytes: [UInt8] {
+    package var historyBytes: [UInt8] {
         guard unicodeScalars.first == HistoryText.rawMark else { return Array(utf8) }
         let digits = Array(unicodeScalars.dropFirst())
         guard digits.count % 2 == 0 else { return Array(utf8) }

@@ -19,7 +19,7 @@
 /// compare-and-set: there the budget ends the search as undecided. Give test clients values of their own, or more keys.
 public struct LinearizabilityChecker: Sendable {
     /// The maximum number of search steps for each key. When it is reached, the key is undecided.
-    public let stepBudget: Int
+    private let stepBudget: Int
 
     /// Creates a checker. A step takes one or two microseconds and about a hundred bytes.
     public init(stepBudget: Int = 5_000_000) {

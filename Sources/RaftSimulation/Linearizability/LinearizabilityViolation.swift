@@ -3,14 +3,14 @@ public struct LinearizabilityViolation: Hashable, Sendable {
     /// The key.
     public let key: String
     /// The key's value before the first operation.
-    public let initial: String?
+    package let initial: String?
     /// The smallest set of operations found for which there is no order, by time of call.
     ///
     /// The history was cut after the first return at which it fails; an operation that had not returned by then is
     /// given here as open. Nothing was left out that could explain the answers of those that are here.
     public let operations: [HistoryOperation]
     /// A sentence that explains the conflict.
-    public let reason: String
+    package let reason: String
 
     init(key: String, initial: String?, operations: [HistoryOperation]) {
         self.key = key
@@ -22,7 +22,7 @@ public struct LinearizabilityViolation: Hashable, Sendable {
 
 extension LinearizabilityViolation: CustomStringConvertible {
     /// The key and the sentence, in one line.
-    public var summary: String { "key \(HistoryText.quoted(key)): \(reason)" }
+    package var summary: String { "key \(HistoryText.quoted(key)): \(reason)" }
 
     /// The summary, then one line for each operation.
     public var description: String {

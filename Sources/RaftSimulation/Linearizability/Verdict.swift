@@ -10,9 +10,9 @@ public enum Verdict: Hashable, Sendable {
     /// The point at which the budget ended.
     public struct Undecided: Hashable, Sendable {
         /// The first key whose history is undecided.
-        public let key: String
+        package let key: String
         /// The number of search steps for that key.
-        public let steps: Int
+        package let steps: Int
     }
 
     /// Whether the history was shown to be linearizable.

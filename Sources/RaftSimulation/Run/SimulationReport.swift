@@ -2,7 +2,7 @@
 public struct SimulationReport: Sendable {
     public var seed: UInt64
     /// The simulated time in nanoseconds.
-    public var time: UInt64
+    package var time: UInt64
     /// The number of operations whose outcome the client learned.
     public var completedOperations: Int
     /// The number of operations that may or may not have taken effect.
@@ -10,9 +10,9 @@ public struct SimulationReport: Sendable {
     public var faults: Int
     public var leaderChanges: Int
     /// The number of committed entries.
-    public var entries: Int
+    package var entries: Int
     /// The number of simulator events.
-    public var events: Int
+    package var events: Int
     /// A hash of all events. Equal for identical runs.
     public var fingerprint: UInt64
     package var coverage: Coverage
@@ -26,7 +26,7 @@ public struct SimulationFailure: Error, Sendable, CustomStringConvertible {
     /// A description of the violation.
     public var what: String
     /// The time of the failure, in simulated nanoseconds from the start.
-    public var at: UInt64
+    package var at: UInt64
     /// The faults that had started by then.
     public var faults: [PlannedFault]
     /// The time when the faults ended, in simulated nanoseconds, rounded up to a millisecond. The same plan with this

@@ -1,11 +1,11 @@
 /// The minimum that a run must reach before its faults may end.
 public struct SimulationRequirements: Sendable {
     /// The simulated time in nanoseconds, including the calm period at the end.
-    public var time: UInt64
+    package var time: UInt64
     /// The number of completed client operations.
-    public var operations: Int
-    public var faults: Int
-    public var leaderChanges: Int
+    package var operations: Int
+    package var faults: Int
+    package var leaderChanges: Int
 
     public init(time: UInt64, operations: Int, faults: Int, leaderChanges: Int) {
         self.time = time

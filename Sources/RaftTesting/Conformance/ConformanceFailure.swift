@@ -1,12 +1,12 @@
 /// A property that a module does not have, and the steps that show it.
-public struct ConformanceFailure: Error, Hashable, Sendable, CustomStringConvertible {
+package struct ConformanceFailure: Error, Hashable, Sendable, CustomStringConvertible {
     /// The property that is broken.
-    public let property: ConformanceProperty
+    package let property: ConformanceProperty
     /// One line that says what was expected and what was found.
-    public let message: String
+    package let message: String
     /// The operations that lead to the failure, in order. Random operations that the failure does not need were left
     /// out.
-    public internal(set) var history: [String]
+    package internal(set) var history: [String]
 
     init(_ property: ConformanceProperty, _ message: String, history: [String] = []) {
         self.property = property
@@ -14,7 +14,7 @@ public struct ConformanceFailure: Error, Hashable, Sendable, CustomStringConvert
         self.history = history
     }
 
-    public var description: String {
+    package var description: String {
         let rules = property.rules.isEmpty ? "" : " (\(property.rules.joined(separator: ", ")))"
         // A step that was repeated takes one line.
         var steps: [String] = []

@@ -1,11 +1,11 @@
 /// One property that a module must have, as a conformance suite checks it.
-public struct ConformanceProperty: Hashable, Sendable, CustomStringConvertible {
+package struct ConformanceProperty: Hashable, Sendable, CustomStringConvertible {
     /// The name, in lower case with hyphens, such as `power-lost-at-any-call`. A suite's `check(only:)` takes it.
-    public let name: String
+    package let name: String
     /// The ids of the rules that need this property, such as `D1`. The page "Rules" of `RaftCore` explains them.
-    public let rules: [String]
+    package let rules: [String]
     /// The property in words.
-    public let summary: String
+    package let summary: String
 
     init(_ name: String, _ summary: String, rules: String...) {
         self.name = name
@@ -13,5 +13,5 @@ public struct ConformanceProperty: Hashable, Sendable, CustomStringConvertible {
         self.summary = summary
     }
 
-    public var description: String { name }
+    package var description: String { name }
 }

@@ -8,7 +8,7 @@
 /// The report is an error too: ``requireConformance()`` throws it, so that a failed test shows all of it.
 public struct ConformanceReport: Error, Sendable, CustomStringConvertible {
     /// The result for one property.
-    public enum Outcome: Hashable, Sendable {
+    package enum Outcome: Hashable, Sendable {
         /// Every check passed.
         case held
         /// A check failed.
@@ -18,22 +18,22 @@ public struct ConformanceReport: Error, Sendable, CustomStringConvertible {
     }
 
     /// The kind of module, such as "storage".
-    public let subject: String
+    package let subject: String
     /// The seed of all random choices. The same seed makes the same choices again.
-    public let seed: UInt64
+    package let seed: UInt64
     /// The properties with their outcomes, in the order in which they were checked.
-    public private(set) var outcomes: [(property: ConformanceProperty, outcome: Outcome)] = []
+    package private(set) var outcomes: [(property: ConformanceProperty, outcome: Outcome)] = []
 
     /// Whether no property is broken. Properties that were skipped do not count.
     public var isConforming: Bool { failures.isEmpty }
 
     /// The broken properties, in the order in which they were checked.
-    public var failures: [ConformanceFailure] {
+    package var failures: [ConformanceFailure] {
         outcomes.compactMap { if case .broken(let failure) = $0.outcome { failure } else { nil } }
     }
 
     /// The properties that were skipped, each with the reason.
-    package var skipped: [String] {
+    public var skipped: [String] {
         outcomes.compactMap { property, outcome in
             if case .skipped(let reason) = outcome { "\(property): \(reason)" } else { nil }
         }

@@ -134,7 +134,7 @@ public struct StateMachineConformanceOptions: Sendable {
     /// The number of commands in each history.
     public var commands = 300
     /// The number of byte strings that are decoded for each history.
-    public var decodings = 400
+    package var decodings = 400
 
     // MARK: For durable state machines
 

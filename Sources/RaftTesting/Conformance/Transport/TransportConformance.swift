@@ -81,7 +81,7 @@ public struct TransportConformanceOptions: Sendable {
     /// The longest time for which the suite waits for something to happen.
     public var timeout = Duration.seconds(20)
     /// The number of messages in the checks of order and loss.
-    public var messages = 2000
+    package var messages = 2000
 
     public init() {}
 }
