@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Checks that each module imports only its dependencies in Package.swift. The compiler does not check this reliably.
+Also checks the borders inside RaftCore.
 
-Prints each forbidden import as FILE:LINE, and exits with 1 if there is one.
+Prints each forbidden import or name as FILE:LINE, and exits with 1 if there is one.
 """
 import json
 import os
@@ -43,9 +44,20 @@ def check_imports(target):
         refuse(folder, IMPORT, lambda m, _: m[1] not in allowed and f"{name} must not import {m[1]}: see Package.swift")
 
 
+def check_core():
+    """Checks that RaftCore calls no C library, and that the engine knows nothing of the code around it."""
+    refuse("Sources/RaftCore", IMPORT, lambda m, _: m[1] in {"Glibc", "Dispatch"} and f"RaftCore must not import {m[1]}")
+    for folder in ["Driver", "Calls", "Apply", "Snapshots", "Observation", "Host"]:
+        text = "\n".join(code(file) for file in Path("Sources/RaftCore", folder).rglob("*.swift"))
+        types = set(re.findall(r"^(?:(?:public|package|final) )*(?:struct|class|enum|protocol) (\w+)", text, re.M))
+        refuse("Sources/RaftCore/Engine", r"\w+",
+               lambda m, _: m[0] in types and f"the engine must not name {m[0]}, a type of {folder}")
+
+
 os.chdir(Path(__file__).parent.parent)
 manifest = subprocess.run(["swift", "package", "dump-package"], stdout=subprocess.PIPE, check=True).stdout
 for target in json.loads(manifest)["targets"]:
     if target["type"] != "test":
         check_imports(target)
+check_core()
 sys.exit("\n".join(failures) or None)
