@@ -2,7 +2,7 @@ import RaftMembership
 
 /// A small random number generator (SplitMix64). It is the engine's only source of randomness, and the caller provides
 /// the seed.
-package struct RandomNumbers: Sendable {
+package struct RandomNumbers: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
     package init(seed: UInt64) { state = seed }
