@@ -9,28 +9,16 @@ package enum EngineRole: String, Hashable, Sendable {
 /// effects.
 ///
 /// The engine uses no clock, no I/O and no logging, and its only randomness is a seeded generator. The same inputs give
-/// the same effects on any computer. This file has the state and the entry points; each extension covers one topic:
+/// the same effects on any computer. This file has the state and the entry points; the folders have the rest:
 ///
-/// | file | topic |
+/// | folder | topics |
 /// |---|---|
-/// | `+Elections` | campaigns, votes, roles, check-quorum, promises of voters |
-/// | `+Replication` | a leader sends entries and heartbeats |
-/// | `+Forwarding` | commands that other members send to the leader |
-/// | `+Following` | a follower accepts entries and answers; damaged logs, logs of witnesses |
-/// | `+Commitment` | answers of followers, commitment, application, configurations in the log |
-/// | `+Reads` | reads on leaders and followers, leases |
-/// | `+Transfer` | leadership transfer |
-/// | `+Succession` | the choice of a successor, and handovers to a better leader |
-/// | `+Membership` | changes of the configuration |
-/// | `+Departures` | members that leave, and members that return with a new incarnation |
-/// | `+Formation` | cluster formation, and which messages a node believes |
-/// | `+Snapshots` | snapshots taken and sent, the log compacted |
-/// | `+Installing` | snapshots received |
-/// | `+Disk` | disks that are full or hang |
-/// | `+Halting` | a machine that has halted, and leadership that moves to a node that can serve |
-/// | `+Versions` | the versions that the members know, and the ones in use |
-///
-/// State that only a leader has is in `Leadership`; state that only a candidate has is in `Candidacy`.
+/// | `Election` | votes, terms and roles, promises of voters, the handover of leadership |
+/// | `Replication` | a leader appends and sends, a follower receives, the leader commits; heartbeats, forwarding |
+/// | `Reads` | reads on the leader and on followers, leases |
+/// | `Snapshots` | taking, sending and installing them |
+/// | `Membership` | configurations, changes, learners, removal, formation, witnesses, versions |
+/// | `Faults` | full or hanging disks, damaged logs, a halted state machine, wrong messages, lost data |
 package struct RaftEngine: Hashable, Sendable {
     package let options: EngineOptions
     package let group: GroupID
@@ -250,22 +238,6 @@ package struct RaftEngine: Hashable, Sendable {
         orderApply()
     }
 
-    /// Returns whether to process a message, by its sender, its addressee and the state of this node.
-    private mutating func listens(to envelope: Envelope) -> Bool {
-        guard envelope.group == group else { return false }
-        // A message for an earlier incarnation of this node does not concern it (rule M10).
-        guard envelope.to == member || (envelope.to.id == member.id && envelope.to.incarnation == .unknown) else {
-            return false
-        }
-        // Every node gets an answer to this query: the sender may have lost even its incarnation, and must not form a
-        // second cluster.
-        if case .formationQuery = envelope.message { return true }
-        // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
-        guard !isSuperseded(envelope.from), !leaps(envelope.message, from: envelope.from) else { return false }
-        // A node without a cluster cannot vote or append entries (rule M9).
-        return hard.cluster != nil && !isDoubted || envelope.isFormation
-    }
-
     private mutating func receive(_ message: Message, from sender: Member, to addressee: Member) {
         switch message {
         case .voteRequest(let request): receive(request, from: sender)
@@ -390,41 +362,8 @@ package struct RaftEngine: Hashable, Sendable {
         effects.messages.append(Envelope(group: group, from: member, to: peer, message: message))
     }
 
-    /// Updates the stored values that depend on the configuration in effect.
-    mutating func noteMembership() {
-        let membership = membership
-        quorum = membership.quorum
-        ownSlot = membership.slot(of: member)
-        isVoter = membership.isVoter(member)
-    }
-
-    /// Returns whether exactly this incarnation of a node belongs to the effective configuration or to the committed
-    /// one.
-    package func isMember(_ member: Member) -> Bool {
-        membership.slot(of: member) != nil || committed.membership.slot(of: member) != nil
-    }
-
-    private func isSuperseded(_ member: Member) -> Bool {
-        membership.highestIncarnations.contains { $0.id == member.id && $0.incarnation > member.incarnation }
-    }
-
     /// The other members of the effective configuration.
     var others: [Member] {
         membership.members.lazy.map(\.member).filter { $0 != member }
     }
-}
-
-/// A vote that was granted in memory. The candidate gets it once it is durable (rule V1).
-struct OwedVote: Hashable, Sendable {
-    var candidate: Member
-    var term: Term
-    var round: UInt64
-}
-
-/// A reply to the leader that waits for the disk.
-struct OwedReply: Hashable, Sendable {
-    var stream: UInt32
-    /// The sequence number of the last AppendEntries request, or the round of the last heartbeat.
-    var number: UInt64
-    var hasMatch = true
 }

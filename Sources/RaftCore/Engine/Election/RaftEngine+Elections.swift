@@ -1,7 +1,21 @@
 import RaftMembership
 
-// Leader election (§5.2, §5.4.1), pre-vote and check-quorum (D§9.6, D§6.2), and the promises of voters to their leader
-// (D§6.4.1).
+/// The state that only a candidate has, during a pre-vote or an election.
+struct Candidacy: Hashable, Sendable {
+    /// The votes received, by slot of the configuration.
+    var votes: [Bool]
+    /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
+    var transferredFrom: Term
+}
+
+/// A vote that was granted in memory. The candidate gets it once it is durable (rule V1).
+struct OwedVote: Hashable, Sendable {
+    var candidate: Member
+    var term: Term
+    var round: UInt64
+}
+
+// Leader election (§5.2, §5.4.1), with a pre-vote (D§9.6).
 extension RaftEngine {
     // MARK: Campaigns
 
@@ -213,153 +227,5 @@ extension RaftEngine {
                     term: term, askedTerm: request.term, round: request.round, isPreVote: request.isPreVote,
                     isGranted: isGranted)),
             to: candidate)
-    }
-
-    // MARK: Roles
-
-    /// Enters a higher term as a follower and persists it (rule V14).
-    mutating func adopt(_ newTerm: Term, leader newLeader: Member? = nil) {
-        precondition(newTerm > term, "terms only rise")
-        hard.term = newTerm
-        hard.votedFor = nil
-        enteredTerm()
-        becomeFollower(of: newLeader)
-        persist(hardStateChanged: true)
-    }
-
-    /// Adopts the higher term in a reply if its sender is a member (rules V9, V14).
-    mutating func adoptTerm(_ newTerm: Term, from sender: Member) {
-        if isMember(sender) { adopt(newTerm) }
-    }
-
-    /// Resets the state that belongs to one term.
-    private mutating func enteredTerm() {
-        verified = commitIndex
-        owedVote = nil
-        owedAppendReply = nil
-        owedHeartbeatReply = nil
-        times.lastLeaderContact = nil
-    }
-
-    /// Becomes a follower. The node keeps its vote in this term (rule V3).
-    mutating func becomeFollower(of newLeader: Member?) {
-        if role == .leader { leaveLeadership() }
-        change(role: .follower, leader: newLeader)
-        resetElectionDeadline()
-    }
-
-    mutating func becomeLeader() {
-        change(role: .leader, leader: member)
-        times.election = .distantFuture
-        times.electionTimeouts = 0
-        times.waiters = .distantFuture
-        // Periodic deadlines start at a random point, so that groups on one host do not align (rule K2).
-        let period = options.heartbeatInterval
-        times.heartbeat = now + times.random.next(in: period / 2...period)
-        lead()
-        repeatUnansweredReads()
-    }
-
-    /// Ends the leadership: first answers all calls that wait for it (rules R3, W2), then removes its state.
-    private mutating func leaveLeadership() {
-        failReads(.notLeader(nil))
-        endChange(
-            .rejected(.notLeader(nil)),
-            orUnknown: "leadership was lost before the change was complete: the next leader finishes what is appended")
-        if let transfer, !transfer.isSent {
-            endTransfer(transfer, .failed("this node lost leadership before it could hand it over"))
-        } else if let transfer, transfer.id == nil {
-            // This node is outside the configuration, so no leader will contact it (rule M4).
-            endTransfer(transfer, .transferred(to: transfer.target))
-        }
-        leadership = Leadership()
-        times.heartbeat = .distantFuture
-        times.transfers = .distantFuture
-        times.commitNotice = .distantFuture
-        // Removed nodes that do not know of their removal learn it from the next leader when they ask.
-        effects.append(.membershipChanged)
-        // Proposals wait a while longer, because the next leader may commit them (rule W2).
-        times.waiters = now + 4 * options.electionTimeout.upperBound
-    }
-
-    private mutating func change(role newRole: EngineRole, leader newLeader: Member?) {
-        if newRole != role {
-            role = newRole
-            // A former leader's request must not count again in later elections.
-            if newRole == .follower || newRole == .leader { candidacy = nil }
-            effects.append(.trace(.roleChanged(newRole, term)))
-        }
-        if newLeader != leader {
-            leader = newLeader
-            // A new leader serves these reads itself, at the end of `becomeLeader`.
-            if role != .leader { repeatUnansweredReads() }
-            effects.append(.trace(.leaderChanged(newLeader, term)))
-            if let newLeader { noteSuccessor(newLeader) }
-        }
-    }
-
-    // MARK: Check-quorum
-
-    /// Whether this leader heard from a quorum within `span`. The leader counts itself.
-    func hasLiveQuorum(within span: UInt64) -> Bool {
-        let own = ownSlot
-        return quorum.isSatisfied { slot in
-            if slot == own { return true }
-            guard slot < progress.count, !peers[slot].isSuspect, let heard = peers[slot].times.lastHeard else {
-                return false
-            }
-            return now - heard <= span
-        }
-    }
-
-    /// Steps down because a quorum no longer answers (D§6.2, rule V9).
-    mutating func stepDownWithoutQuorum() {
-        effects.append(.trace(.quorumLost(term)))
-        becomeFollower(of: nil)
-    }
-
-    // MARK: Promises
-
-    /// The time in nanoseconds for which this voter promises to vote for no other node. Never more than the largest
-    /// promise in the hard state (rule R6).
-    var promise: UInt64 { min(options.promise, hard.largestPromise) }
-
-    /// Renews this voter's promise, because a message from the leader arrived.
-    mutating func bind() {
-        times.promiseEnds = max(times.promiseEnds, now + promise)
-        times.promiseTerm = term
-    }
-
-    /// Withholds votes after a start, because a promise from before it may still be valid. This lasts as long as the
-    /// largest promise ever given (rule R6).
-    mutating func abstain() {
-        times.abstainsUntil = now + hard.largestPromise
-        guard isAbstaining(), hard.startCounter > 1, !membership.isEmpty else { return }
-        effects.append(.trace(.votesWithheld(milliseconds: hard.largestPromise / 1_000_000)))
-    }
-
-    /// Lowers the recorded largest promise once all promises from before the start have ended.
-    mutating func forgetOldPromises() {
-        if hard.largestPromise > options.promise, now >= times.abstainsUntil {
-            hard.largestPromise = options.promise
-        }
-    }
-
-    /// Whether a promise from before this start may still bind this voter. A single voter made its promises only to
-    /// itself. If entries are damaged, however, the node cannot know that it is the only voter (rule D3).
-    func isAbstaining() -> Bool {
-        guard now < times.abstainsUntil else { return false }
-        return damage != nil || !(quorum.isSingle && ownSlot.map(quorum.contains) ?? false)
-    }
-
-    /// Whether a promise forbids this vote. The promise stays valid in later terms, because any message can raise the
-    /// term. It ends when the leader that received it, or a later one, transfers its leadership (rule R5).
-    func isBound(by request: VoteRequest) -> Bool {
-        if isAbstaining() { return true }
-        guard now < times.promiseEnds else { return false }
-        let isReleased =
-            request.transferredFrom != .zero && times.promiseTerm <= request.transferredFrom
-            && request.term == request.transferredFrom.next
-        return !isReleased
     }
 }

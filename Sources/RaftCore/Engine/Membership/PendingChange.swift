@@ -39,17 +39,3 @@ package struct PendingChange: Hashable, Sendable {
     var goal: Membership?
     var hasAppended = false
 }
-
-/// A leadership transfer that has not ended (D§3.10).
-package struct PendingTransfer: Hashable, Sendable {
-    /// The call that asked for the transfer; nil if the leader started it itself (rules M4, D4).
-    let id: CallID?
-    package let target: Member
-    /// Whether this leadership ends even if no other node takes over.
-    let givesUp: Bool
-    /// Whether new proposals are refused, so that the target can catch up. This begins when all entries were sent to it
-    /// (rule T1).
-    package internal(set) var isFenced = false
-    /// Whether TimeoutNow was sent to the target.
-    var isSent = false
-}

@@ -26,9 +26,7 @@ package struct Formation: Hashable, Sendable {
     }
 }
 
-// Cluster formation (rule M9), and the rules for which messages a node believes (rule N6). A node that connects may be
-// wrong about its identity: a copied directory, a wrong id, a test program. So an unexpected message only makes this
-// node ask a question, and only the answer has lasting consequences.
+// Cluster formation (rule M9), and how a node without data joins a cluster.
 extension RaftEngine {
     /// Whether this node has neither a cluster nor a log. Only such a node can form or join a cluster.
     private var isPristine: Bool { hard.cluster == nil && log.last == .zero }
@@ -255,73 +253,5 @@ extension RaftEngine {
                     addresses: named.addresses)
             },
             voters: members.map(\.id))
-    }
-
-    // MARK: Trust
-
-    /// The smallest jump of the term that is considered impossible. No cluster raises its term so far while one of its
-    /// members is away (rule V15).
-    private static let longestLeap: UInt64 = 1 << 40
-
-    /// The number of this node's queries about itself, which the answers repeat.
-    var question: UInt64 { max(1, member.incarnation.rawValue &+ hard.startCounter) }
-
-    /// Asks nodes which cluster they belong to, and whether this node belongs to it. The incarnation of the nodes does
-    /// not matter: the transport asks at their addresses if it knows them.
-    mutating func ask(_ peers: [NodeID]) {
-        for id in peers {
-            send(.formationQuery(FormationQuery(nonce: question)), to: Member(id: id, incarnation: .unknown))
-        }
-    }
-
-    /// Returns whether a message has a term that its sender cannot have reached. One wrong number could use up all
-    /// terms.
-    mutating func leaps(_ message: Message, from sender: Member) -> Bool {
-        guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.longestLeap else {
-            return false
-        }
-        ignore("node \(sender.id) speaks of term \(theirs), and this node is in term \(term): that is left alone")
-        return true
-    }
-
-    /// Reports a message that cannot be correct and is therefore ignored. The same report is not repeated.
-    mutating func ignore(_ reason: String) {
-        guard reason != lastIgnored else { return }
-        lastIgnored = reason
-        effects.append(.trace(.protocolViolation(reason)))
-    }
-
-    /// Handles a message that no correct leader sends. If the leader is a member, something is broken, and this node
-    /// stops. Otherwise the message is ignored.
-    mutating func reject(_ reason: String) {
-        if let leader, isMember(leader) { fence(reason) } else { ignore(reason) }
-    }
-
-    /// Handles a message that only a newer release can read. If it comes from the leader of the current term, it may
-    /// concern this node's log, so this node stops.
-    mutating func receivedUnreadable(from peer: NodeID, in theirs: Term, reason: String) {
-        guard theirs == term, leader?.id == peer, role != .leader else {
-            ignore("node \(peer), which does not lead, sent what this release cannot read: \(reason)")
-            return
-        }
-        fence("node \(peer) runs a newer release: \(reason); upgrade this node")
-    }
-
-    /// Stops this node from voting, acknowledging and leading, or allows it again.
-    mutating func doubt(_ isDoubted: Bool) {
-        self.isDoubted = isDoubted
-        guard isDoubted else { return }
-        becomeFollower(of: nil)
-        owedVote = nil
-        owedAppendReply = nil
-        owedHeartbeatReply = nil
-    }
-
-    /// Whether a refusal by `peer` can show that this node has lost data (rule M10): `peer` is a member, and this node
-    /// is not the only voter. Always true before the node has a configuration.
-    func mayBeToldOfAmnesia(by peer: NodeID) -> Bool {
-        if membership.isEmpty { return true }
-        guard membership.slot(of: peer) != nil || committed.membership.slot(of: peer) != nil else { return false }
-        return membership.isJoint || membership.voters != [member.id]
     }
 }

@@ -31,6 +31,11 @@ extension RaftEngine {
     /// Returns the slot of a peer; nil if this node does not lead or does not know the peer.
     func peerSlot(of peer: Member) -> Int? { leadership.progress.firstIndex { $0.member == peer } }
 
+    func isInTouch(_ slot: Int) -> Bool {
+        guard !peers[slot].isSuspect, let heard = peers[slot].times.lastHeard else { return false }
+        return now - heard <= options.electionTimeout.upperBound
+    }
+
     /// The number of the last round of heartbeats that was started.
     var readRound: UInt64 { leadership.reads.round }
 
@@ -43,14 +48,6 @@ extension RaftEngine {
     package var hasHandedOver: Bool { leadership.hasHandedOver }
     var termStart: LogIndex { leadership.termStart }
     var reads: PendingReads { leadership.reads }
-}
-
-/// The state that only a candidate has, during a pre-vote or an election.
-struct Candidacy: Hashable, Sendable {
-    /// The votes received, by slot of the configuration.
-    var votes: [Bool]
-    /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
-    var transferredFrom: Term
 }
 
 /// The state of one peer as the leader knows it (figure 2: nextIndex, matchIndex). It belongs to one incarnation, so a
@@ -147,24 +144,6 @@ package struct Progress: Hashable, Sendable {
         matchIndex = index
         nextIndex = max(nextIndex, index.next)
     }
-}
-
-/// The rounds in which a learner catches up (D§4.2.1). Each round ends when the learner has all entries that the log
-/// had at its start. A round shorter than an election timeout shows that the learner keeps up.
-package struct CatchUp: Hashable, Sendable {
-    /// The last index of the log when the current round began; nil if no round is running.
-    var roundEnd: LogIndex?
-    var rounds = 0
-    package internal(set) var isDone = false
-}
-
-/// A node that the effective configuration leaves out, until it has confirmed that it knows of its removal.
-package struct Departure: Hashable, Sendable {
-    /// The index of the configuration that leaves it out.
-    var configuration: LogIndex
-    var addresses: [String]
-    /// The first round whose answer shows that the node knows of its removal.
-    var confirmingRound: UInt64?
 }
 
 /// The requests to one peer that it has not acknowledged. The window limits their number and their bytes; both return

@@ -1,7 +1,7 @@
 import RaftMembership
 
-// A leader's handling of the answers to AppendEntries and heartbeats, and the commitment that follows from them (§5.3,
-// §5.4.2). Also what a commitment causes on any node: application, and changes of the effective configuration (§6).
+// A leader counts the replies of its followers, and commits what a quorum has (§5.3, §5.4.2). Every node then applies
+// the committed entries.
 extension RaftEngine {
     // MARK: Answers
 
@@ -31,37 +31,6 @@ extension RaftEngine {
                 index = min(index, log.terms.lastIndex(withTermAtMost: hint.term))
             }
             restart(slot, from: index.next)
-        }
-    }
-
-    mutating func receive(_ reply: HeartbeatReply, from sender: Member) {
-        guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender) else { return }
-        guard reply.hasMatch else {
-            // A heartbeat builds on what the peer acknowledged in this very term, so the peer lost entries (rule L3).
-            suspect(slot)
-            return
-        }
-        noteAcknowledged(beat: reply.round, promise: reply.promise, by: slot)
-        if reply.round > peers[slot].confirmedRound, reply.round <= readRound {
-            peers[slot].confirmedRound = reply.round
-            confirmReads()
-            if peers[slot].departure != nil {
-                endDepartures()
-                guard slot < progress.count, peers[slot].member == sender else { return }
-            }
-        }
-        noteRoom(of: slot, lacksRoom: reply.lacksRoom)
-        peers[slot].isHalted = reply.isHalted
-        peers[slot].fitness = reply.fitness
-        if peers[slot].isProbing, !reply.lacksRoom, reply.accepted >= peers[slot].nextIndex.previous {
-            // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
-            peers[slot].isProbing = false
-            peers[slot].mode = .replicate
-        }
-        if peers[slot].mode == .replicate {
-            acknowledge(slot, through: reply.matched)
-            guard let slot = peerSlot(of: sender) else { return }
-            noticeLoss(slot, accepted: reply.accepted)
         }
     }
 
@@ -108,67 +77,12 @@ extension RaftEngine {
         if transfer != nil { advanceTransfer() }
     }
 
-    /// Finds out whether requests were lost. A slow disk does not look like a loss, because the accepted index rises as
-    /// soon as a request arrives.
-    private mutating func noticeLoss(_ slot: Int, accepted: LogIndex) {
-        let isWaiting = accepted < peers[slot].nextIndex.previous
-        if accepted > peers[slot].acceptedIndex || !isWaiting {
-            peers[slot].acceptedIndex = max(accepted, peers[slot].acceptedIndex)
-            peers[slot].times.stalledSince = nil
-        }
-        guard isWaiting else { return }
-        guard let since = peers[slot].times.stalledSince else {
-            peers[slot].times.stalledSince = now
-            return
-        }
-        let timeout = max(peers[slot].times.lossTimeout, options.electionTimeout.lowerBound)
-        guard now - since >= timeout + roundTrip(to: slot) else { return }
-        peers[slot].times.lossTimeout = min(2 * timeout, 16 * options.electionTimeout.upperBound)
-        peers[slot].times.stalledSince = nil
-        // The entries may only be slow, and copies would make a narrow link slower still. An empty request follows them
-        // instead. If they were lost, the peer answers it with a conflict (rule P9).
-        if peers[slot].nextIndex.previous < log.base.index { return restart(slot, from: accepted.next) }
-        sendRequest(.empty, to: slot)
-    }
-
     /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an
     /// earlier state, or its log is damaged (rules L3, M10).
-    private mutating func suspect(_ slot: Int) {
+    mutating func suspect(_ slot: Int) {
         effects.append(.trace(.peerSuspect(peers[slot].member.id, peers[slot].matchIndex)))
         peers[slot].isSuspect = true
         peers[slot].inflight.removeAll()
-    }
-
-    /// Handles the report of a peer that its log is damaged. The leader sends it the lost entries again, and does not
-    /// count them for a quorum until the peer acknowledges them again.
-    mutating func receive(_ message: LogDamaged, from sender: Member) {
-        guard let slot = slotOfReply(term: message.term, stream: message.stream, from: sender) else { return }
-        if peers[slot].matchIndex > .zero {
-            effects.append(.trace(.peerDamaged(sender.id, message.intact.index)))
-            peers[slot].matchIndex = .zero
-        }
-        if message.lostSnapshot > .zero {
-            let peer = peers[slot].member
-            // A snapshot covers only committed entries, and a leader has all committed entries (§5.4).
-            commit(upTo: min(message.lostSnapshot, log.last.index))
-            // An older snapshot that is being sent does not replace the lost one.
-            leadership.transfers.removeAll { $0.member == peer && $0.snapshot.last.index < message.lostSnapshot }
-            guard newestSnapshot >= message.lostSnapshot else {
-                // The peer reports the damage again after a back-off. By then the new snapshot exists.
-                takeSnapshot()
-                return
-            }
-            // The peer repeats its report at each heartbeat while the snapshot is being sent. The leader offers the
-            // snapshot again only after a back-off.
-            if peers[slot].mode == .snapshot, transfers.contains(where: { $0.member == peer }) { return }
-            offerSnapshot(to: slot)
-            return
-        }
-        var index = min(message.intact.index, log.last.index)
-        if let own = log.terms.term(at: index), own > message.intact.term {
-            index = min(index, log.terms.lastIndex(withTermAtMost: message.intact.term))
-        }
-        restart(slot, from: index.next)
     }
 
     // MARK: Commitment
@@ -241,57 +155,5 @@ extension RaftEngine {
             effects.append(.trace(.machineResumed(index)))
         }
         machineReached(index)
-    }
-
-    // MARK: Configurations
-
-    /// Puts the configurations in `batch` into effect. A configuration is in effect as soon as its entry is appended
-    /// (rule M2).
-    mutating func adoptConfigurations(in batch: EntryBatch) {
-        if batch.isPlain { return }
-        for position in 0..<batch.count where batch.kind(at: position) == .configuration {
-            let id = batch.id(at: position)
-            do {
-                let payload = try batch.withPayload(at: position) { try MembershipCodec.decode($0) }
-                guard payload.cluster == hard.cluster else {
-                    fence("entry \(id) belongs to cluster \(payload.cluster)")
-                    return
-                }
-                configurations.append(LoggedMembership(id: id, membership: payload.membership))
-                if let removedBy, id.index > removedBy.index, membership.slot(of: member) != nil {
-                    self.removedBy = nil
-                }
-                effects.append(.trace(.configurationAdopted(id, payload.membership)))
-            } catch {
-                fence("the configuration in entry \(id) \(error)")
-                return
-            }
-            configurationChanged()
-        }
-    }
-
-    mutating func configurationChanged() {
-        noteMembership()
-        alignProgress()
-        effects.append(.membershipChanged)
-        if let cluster = hard.cluster, formation != nil, !membership.isEmpty { endFormation(cluster) }
-        checkOwnCopy()
-    }
-
-    private mutating func commitConfigurations() {
-        let before = committed.id
-        let wasRemoved = isRemoved
-        forgetSupersededConfigurations()
-        guard committed.id != before else { return }
-        effects.append(.trace(.configurationCommitted(committed.id, committed.membership)))
-        if isRemoved, !wasRemoved { becameRemoved(by: committed.id) }
-    }
-
-    /// Removes all configurations before the last committed one.
-    mutating func forgetSupersededConfigurations() {
-        while configurations.count > 1, configurations[1].id.index <= commitIndex {
-            configurations.removeFirst()
-            if committed.membership.slot(of: member) != nil { lastNamed = committed.id }
-        }
     }
 }

@@ -1,7 +1,14 @@
 import RaftMembership
 
-// A follower's side of log replication (§5.3): accepting a leader's entries, answering, repairing damaged entries, and
-// the log of a witness.
+/// A reply to the leader that waits for the disk.
+struct OwedReply: Hashable, Sendable {
+    var stream: UInt32
+    /// The sequence number of the last AppendEntries request, or the round of the last heartbeat.
+    var number: UInt64
+    var hasMatch = true
+}
+
+// A follower checks the entries of its leader, appends them, and replies when they are on disk (§5.3).
 extension RaftEngine {
     mutating func receive(_ request: AppendEntries, from sender: Member) {
         guard acknowledgeLeader(sender, term: request.term) else {
@@ -165,37 +172,6 @@ extension RaftEngine {
         }
     }
 
-    /// Checks entries before anything of them is written. Rejects an entry of a kind or with extensions that this
-    /// release does not know (rule L13), and a configuration that is invalid or belongs to another cluster.
-    private mutating func checkMeaning(of batch: EntryBatch) -> Bool {
-        if batch.isPlain { return true }
-        for position in 0..<batch.count {
-            let kind = batch.kind(at: position)
-            guard kind.isKnown else {
-                reject(
-                    "entry \(batch.id(at: position)) is of kind \(kind.rawValue), which only a newer release "
-                        + "knows; upgrade this node")
-                return false
-            }
-            do {
-                try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
-            } catch {
-                reject("entry \(batch.id(at: position)) cannot be applied: \(error); upgrade this node")
-                return false
-            }
-            guard kind == .configuration else { continue }
-            do {
-                let payload = try batch.withPayload(at: position) { try MembershipCodec.decode($0) }
-                guard payload.cluster != hard.cluster else { continue }
-                reject("entry \(batch.id(at: position)) belongs to cluster \(payload.cluster)")
-            } catch {
-                reject("the configuration in entry \(batch.id(at: position)) \(error)")
-            }
-            return false
-        }
-        return true
-    }
-
     // MARK: Replies
 
     /// Whether answers must wait until the current term is on disk (rules L10, V14).
@@ -237,150 +213,5 @@ extension RaftEngine {
             term: term, stream: stream, sequence: sequence, outcome: outcome, lacksRoom: room.isFull)
         if case .matched = outcome { reply.promise = promise }
         send(.appendReply(reply), to: sender)
-    }
-
-    // MARK: Damaged entries (rule D3)
-
-    /// Whether the leader's request builds on an entry that is damaged on this node.
-    func isUnreadable(_ previous: LogID) -> Bool {
-        guard let damage else { return false }
-        return previous.index > log.last.index || damage.lostSnapshot > .zero
-    }
-
-    /// Tells the leader from which index on this node needs the log again. Otherwise the leader would assume that the
-    /// node lost acknowledged entries without knowing it.
-    mutating func reportDamage(to leader: Member, stream: UInt32) {
-        guard let damage else { return }
-        send(
-            .logDamaged(
-                LogDamaged(term: term, stream: stream, intact: log.last, lostSnapshot: damage.lostSnapshot)),
-            to: leader)
-    }
-
-    /// Replaces damaged entries with entries from the leader. If they match the damaged ones, all entries behind them
-    /// stay, because this node may have acknowledged them. If they conflict, the leader's log wins (§5.3). Returns
-    /// false if the entries were rejected.
-    mutating func repair(with fresh: EntryBatch) -> Bool {
-        guard let tail = damage else { return false }
-        let conflict = tail.conflict(with: fresh)
-        if let conflict, conflict <= hard.commitHint {
-            reject("the leader of term \(term) would overwrite committed entry \(conflict)")
-            return false
-        }
-        let before = log.last.index
-        log.append(fresh)
-        adoptConfigurations(in: fresh)
-        if isFenced { return false }
-        if let conflict {
-            let kept = min(conflict.previous, tail.lastIndex)
-            effects.append(.trace(.truncated(after: kept, lost: tail.lastIndex - kept)))
-            endDamage()
-            // Entries that match replace the damaged ones, because these may have been acknowledged. The same write
-            // removes the conflicting entries behind them. The remaining new entries are a separate write, because a
-            // full disk may refuse it (rule D4).
-            let repairs = kept > before ? fresh.prefix(through: kept) : .empty
-            if !repairs.isEmpty || kept < tail.lastIndex {
-                persist(truncateAfter: kept < tail.lastIndex ? kept : nil, repairs: repairs)
-            }
-            if kept < fresh.lastIndex { persist(entries: fresh.slice(from: kept.next)) }
-        } else {
-            keep(tail, behind: fresh.id(at: fresh.count - 1))
-            // These are separate writes: a full disk has reserved room for repairs, but may refuse the entries behind
-            // them (rule D4).
-            persist(repairs: fresh.prefix(through: tail.lastIndex))
-            let behind = fresh.slice(from: max(fresh.firstIndex, tail.lastIndex.next))
-            if !behind.isEmpty { persist(entries: behind) }
-        }
-        log.evict(downTo: options.cacheBytes)
-        return true
-    }
-
-    /// Keeps the damaged entries behind `last`. They do not count until a leader sends them again. The hard state
-    /// records this if they may have followed an entry other than `last`: after a restart, the two parts would
-    /// otherwise form a log that no leader ever had. Entries that were uncertain before stay uncertain, because there
-    /// may be another such place behind them.
-    private mutating func keep(_ tail: DamagedTail, behind last: LogID) {
-        let followedIt = tail.term(at: last.index) == last.term
-        var tail = tail
-        tail.removeFirst(through: last.index)
-        guard !tail.isEmpty else { return endDamage() }
-        damage = tail
-        let isInDoubt = !followedIt && tail.isInDoubt(behind: last)
-        if hard.provenThrough > .zero || isInDoubt {
-            hard.provenThrough = last.index
-        }
-    }
-
-    mutating func endDamage() {
-        guard damage != nil else { return }
-        damage = nil
-        hard.provenThrough = .zero
-        effects.append(.trace(.logRepaired(log.last.index)))
-    }
-
-    /// Decides whether a snapshot at `position` replaces the whole log. Returns false if damaged entries behind it
-    /// stay, because this node may have acknowledged them; a leader must send them again before they count. If an entry
-    /// of the log contradicts the snapshot, everything behind it belongs to another history (§5.3) and is removed.
-    mutating func replacesTail(by position: LogID) -> Bool {
-        guard let tail = damage, position.index < tail.lastIndex,
-            log.terms.term(at: position.index) ?? position.term == position.term,
-            tail.term(at: position.index) ?? position.term == position.term,
-            tail.nextTerm(after: position.index) ?? position.term >= position.term,
-            position.index <= log.last.index || position.term >= log.last.term
-        else {
-            endDamage()
-            return true
-        }
-        keep(tail, behind: position)
-        return false
-    }
-
-    // MARK: Whole logs and those of witnesses (rule X2)
-
-    /// Whether this node is a witness, which stores only the positions of entries. The content of the log decides;
-    /// while the log is empty, the configuration does.
-    package var isWitness: Bool {
-        copy == .positions || (copy == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
-    }
-
-    /// Returns whether the log may accept `batch`. From its first command on, a log has either all bodies or none (rule
-    /// X2). If the leader sends the other kind, the configuration has the wrong kind of membership for this node. The
-    /// node then stops before it writes anything, and the result is false.
-    mutating func admits(_ batch: EntryBatch) -> Bool {
-        // The usual case.
-        if batch.isPlain, copy == .whole { return true }
-        guard let theirs = batch.copy else { return true }
-        let own = copy ?? theirs
-        if let other = batch.firstEntry(notOf: own) {
-            fence(
-                "entry \(other) comes \(own == .whole ? "without its body" : "with its body"), and "
-                    + Self.otherCopy(own))
-            return false
-        }
-        copy = own
-        return true
-    }
-
-    /// Returns whether a snapshot may replace the log. Both must have bodies, or neither (rule X2). If not, the node
-    /// stops.
-    mutating func admits(_ snapshot: Snapshot) -> Bool {
-        guard let copy, copy != snapshot.copy else { return true }
-        fence(
-            "snapshot \(snapshot.last) comes \(copy == .whole ? "without its body" : "with its body"), and "
-                + Self.otherCopy(copy))
-        return false
-    }
-
-    /// Stops the node if the configuration has it as a witness but its data are a full member's, or the reverse (rule
-    /// X2).
-    mutating func checkOwnCopy() {
-        guard let copy, let slot = ownSlot, membership.members[slot].isWitness != (copy == .positions) else { return }
-        fence(
-            "the configuration has this node as a \(copy == .whole ? "witness" : "full member"), and "
-                + Self.otherCopy(copy))
-    }
-
-    private static func otherCopy(_ copy: LogCopy) -> String {
-        "its data are a \(copy == .whole ? "full member" : "witness")'s: empty its data directory, and start it again"
     }
 }

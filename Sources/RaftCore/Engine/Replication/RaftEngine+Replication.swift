@@ -1,8 +1,7 @@
 import RaftMembership
 
-// The messages that a leader sends (§5.2, §5.3). Entries are pipelined within a window, while the leader writes them to
-// its own disk. Heartbeats carry the current read round, and the leader does its periodic checks with each of them
-// (rule K2).
+// A leader appends entries and sends them (§5.3). Requests are pipelined within a window, while the leader writes the
+// entries to its own disk.
 extension RaftEngine {
     /// Starts the leadership by appending an entry of the new term, which also commits earlier entries (§8, rules C1,
     /// C8).
@@ -127,35 +126,6 @@ extension RaftEngine {
         return true
     }
 
-    /// Returns the last entry that a peer may receive. A witness gets only entries that are on the disk of a node that
-    /// can lead. If a crash left an entry only on a witness, no node could be elected (rule X4).
-    private func lastToSend(_ slot: Int) -> LogIndex {
-        guard peers[slot].isWitness else { return log.last.index }
-        return min(log.last.index, isVoter ? log.flushed : lastAtFullVoters)
-    }
-
-    /// The last entry that a full voter has on disk. It limits what witnesses get while the leader is outside its
-    /// configuration (rule M4), because this leader cannot lead again after it has transferred its leadership.
-    private var lastAtFullVoters: LogIndex {
-        var last = LogIndex.zero
-        for (slot, record) in membership.members.enumerated()
-        where membership.isVoter(record.member) && !record.isWitness && !peers[slot].isSuspect {
-            last = max(last, peers[slot].matchIndex)
-        }
-        return last
-    }
-
-    /// Sends witnesses the entries that are now on the disk of a node that can lead.
-    mutating func replicateToWitnesses() {
-        guard leadership.progress.contains(where: { $0.isWitness }) else { return }
-        for slot in progress.indices where slot < progress.count && peers[slot].isWitness {
-            replicate(to: slot)
-        }
-    }
-
-    /// Returns whether the peer stores the bodies of commands and snapshots. Witnesses do not (rule X2).
-    func getsBodies(_ slot: Int) -> Bool { !peers[slot].isWitness }
-
     mutating func sendRequest(_ entries: EntryBatch, to slot: Int) {
         let batch = getsBodies(slot) ? entries : entries.withoutBodies()
         let previous = peers[slot].nextIndex.previous
@@ -171,7 +141,7 @@ extension RaftEngine {
 
     /// Starts a new stream with one request, whose answer shows up to which point the logs agree. A peer that does not
     /// answer gets one probe at a time, at growing intervals (rule P5).
-    private mutating func probe(_ slot: Int, withEntries: Bool = true) {
+    mutating func probe(_ slot: Int, withEntries: Bool = true) {
         beginStream(slot)
         peers[slot].isProbing = true
         peers[slot].probesOwnMatch =
@@ -252,88 +222,5 @@ extension RaftEngine {
         peers[slot].times.probeBackoff = 0
         restart(
             slot, from: peers[slot].matchIndex > .zero ? peers[slot].matchIndex.next : log.last.index.next)
-    }
-
-    // MARK: Heartbeats
-
-    mutating func heartbeatDeadlineReached() {
-        guard role == .leader else {
-            times.heartbeat = .distantFuture
-            return
-        }
-        if isDiskStalled() {
-            if canOthersElect {
-                giveUpForDisk()
-                return
-            }
-            waitForDisk()
-        }
-        guard hasLiveQuorum(within: options.electionTimeout.upperBound) else {
-            stepDownWithoutQuorum()
-            return
-        }
-        // The start is random and the interval is fixed, so heartbeats do not drift (rule K2). Heartbeats missed during
-        // a pause are skipped.
-        let missed = (now - times.heartbeat) / options.heartbeatInterval
-        times.heartbeat = times.heartbeat + (missed + 1) * options.heartbeatInterval
-        endDepartures()
-        startReadRound()
-        advanceMembership()
-        tellOutdated()
-        repeatTimeoutNow()
-        handOverToServe()
-        handOverToBetter()
-        for slot in progress.indices where now >= peers[slot].times.probeAgain {
-            if peers[slot].isProbing {
-                peers[slot].isProbing = false
-                // The entries of the last probe may still be on their way (rule P9). New ones test a full disk.
-                if !peers[slot].isSuspect, !peers[slot].isReading { probe(slot, withEntries: peers[slot].lacksRoom) }
-            } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
-                offerSnapshot(to: slot)
-            }
-        }
-    }
-
-    /// Sends heartbeats with the current read round to all peers.
-    mutating func broadcastHeartbeat() {
-        for slot in progress.indices { sendHeartbeat(to: slot) }
-    }
-
-    private mutating func sendHeartbeat(to slot: Int) {
-        let peer = peers[slot].member
-        if peer == member { return }
-        // `previous` is the peer's `matchIndex`, so a heartbeat that overtakes an AppendEntries request causes no false
-        // conflict (rule L3).
-        let match = peers[slot].matchIndex
-        let previous = log.terms.term(at: match).map { LogID(term: $0, index: match) } ?? .zero
-        let commit = min(commitIndex, previous.index)
-        peers[slot].toldCommit = max(peers[slot].toldCommit, commit)
-        noteDeparture(slot, told: commit)
-        peers[slot].times.beat.send(readRound, at: now)
-        send(
-            .heartbeat(
-                Heartbeat(
-                    term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
-                    obstacle: obstacleToForwarding(by: slot))),
-            to: peer)
-    }
-
-    /// Tells an idle peer the new commit index with a heartbeat, usually after a short delay, which gives the next
-    /// request a chance to carry it.
-    mutating func noteCommit(for slot: Int) {
-        guard peers[slot].lacks(commit: commitIndex) else { return }
-        // The callers of forwarded commands wait on that peer (rule W10).
-        if peers[slot].toldCommit < peers[slot].forwarded.index { return sendHeartbeat(to: slot) }
-        guard times.commitNotice == .distantFuture else { return }
-        times.commitNotice = now + options.heartbeatInterval / 16
-        times.noticedCommit = commitIndex
-    }
-
-    mutating func commitNoticeDeadlineReached() {
-        times.commitNotice = .distantFuture
-        guard role == .leader else { return }
-        for slot in progress.indices where peers[slot].lacks(commit: times.noticedCommit) { sendHeartbeat(to: slot) }
-        // The next request may still carry a commit that is younger than this notice.
-        for slot in progress.indices where peers[slot].mode == .replicate { noteCommit(for: slot) }
     }
 }

@@ -1,8 +1,6 @@
 import RaftMembership
 
-// Snapshots and log compaction, which every node does for itself (§7, rules S1, S5, S7, S9, S10). Also a leader's side
-// of InstallSnapshot: it sends chunks within a window while other peers get entries, continues where the peer has
-// stopped, and extends its timeouts while the peer makes progress (rules S5, S6).
+// Taking snapshots and compacting the log, which every node does for itself (§7, rules S1, S5, S7, S9, S10).
 extension RaftEngine {
     /// Orders a snapshot of everything that was ordered to be applied so far. If no snapshot can be taken now, the
     /// request is dropped, and the next one is not delayed by it (rule S9).
@@ -24,10 +22,6 @@ extension RaftEngine {
                 snapshots.lastOrder, Snapshot(last: last, cluster: cluster, configuration: logged)))
         return true
     }
-
-    /// Whether this node knows if it is a witness. Before its first command, and before a configuration names it, it
-    /// does not, and a snapshot would decide it permanently (rule X2).
-    private var knowsOwnCopy: Bool { copy != nil || ownSlot != nil }
 
     /// The last index that the newest snapshot covers.
     var newestSnapshot: LogIndex { snapshots.newest?.last.index ?? .zero }
@@ -240,106 +234,7 @@ extension RaftEngine {
         snapshots.calls.removeAll { $0.write == nil }
     }
 
-    // MARK: Sending them
-
-    /// Offers the peer a snapshot, because the log no longer has the entries that it needs. The peer answers how much
-    /// of the snapshot it already has.
-    mutating func offerSnapshot(to slot: Int) {
-        let peer = peers[slot].member
-        // A removed node gets a snapshot too: it contains the configuration without that node, and a node so far behind
-        // cannot learn of its removal in another way.
-        guard let newest = snapshots.newest else { return }
-        beginStream(slot)
-        peers[slot].mode = .snapshot
-        let transfer: Int
-        if let known = transfers.firstIndex(where: { $0.member == peer }),
-            transfers[known].snapshot.last.index >= log.base.index
-        {
-            // Continue the earlier transfer, as long as the log still has the entries that follow its snapshot.
-            transfer = known
-            leadership.transfers[transfer].isAccepted = false
-            leadership.transfers[transfer].isReading = false
-        } else {
-            leadership.transfers.removeAll { $0.member == peer }
-            let isWhole = getsBodies(slot)
-            let snapshot = isWhole ? newest : newest.withoutBody()
-            leadership.transfers.append(SnapshotTransfer(member: peer, snapshot: snapshot))
-            transfer = transfers.count - 1
-            if isWhole { effects.append(.openSnapshot(newest)) }
-            effects.append(.trace(.snapshotOffered(peer.id, newest.id)))
-        }
-        let probeDelay = max(peers[slot].times.probeBackoff, 4 * options.electionTimeout.upperBound)
-        peers[slot].times.probeAgain = now + probeDelay
-        peers[slot].times.probeBackoff = min(2 * probeDelay, 32 * options.electionTimeout.upperBound)
-        // The peer may not know yet that it belongs to the cluster (rule M9).
-        if peers[slot].matchIndex == .zero, let cluster = hard.cluster {
-            send(.adopt(Adopt(cluster: cluster)), to: peer)
-        }
-        sendChunk([], at: 0, of: transfers[transfer].snapshot, to: slot)
-    }
-
-    private mutating func sendChunk(
-        _ bytes: [UInt8], at offset: UInt64, of snapshot: Snapshot, to slot: Int
-    ) {
-        send(
-            .installSnapshot(
-                InstallSnapshot(
-                    term: term, stream: peers[slot].stream, snapshot: snapshot, offset: offset, bytes: bytes)),
-            to: peers[slot].member)
-    }
-
-    /// Asks storage for the next chunk, if the window and the rate limit allow it.
-    mutating func continueTransfer(to slot: Int) {
-        guard let at = transfers.firstIndex(where: { $0.member == peers[slot].member }) else { return }
-        let transfer = transfers[at]
-        let chunk = UInt64(options.snapshotChunkBytes)
-        guard transfer.isAccepted, !transfer.isReading, transfer.sent < transfer.snapshot.size,
-            transfer.sent - transfer.acknowledged < chunk * UInt64(options.snapshotWindow)
-        else { return }
-        guard now >= peers[slot].times.nextChunk else {
-            times.transfers = min(times.transfers, peers[slot].times.nextChunk)
-            return
-        }
-        leadership.transfers[at].isReading = true
-        effects.append(
-            .readSnapshot(
-                transfer.snapshot, offset: transfer.sent,
-                count: Int(min(chunk, transfer.snapshot.size - transfer.sent)), for: peers[slot].member.id,
-                stream: peers[slot].stream))
-    }
-
-    mutating func transfersDeadlineReached() {
-        times.transfers = .distantFuture
-        guard role == .leader else { return }
-        for slot in progress.indices where peers[slot].mode == .snapshot { continueTransfer(to: slot) }
-    }
-
-    /// Sends a chunk that storage has read. `bytes` is nil if the body no longer exists.
-    mutating func snapshotRead(
-        _ bytes: [UInt8]?, at offset: UInt64, for peer: NodeID, stream: UInt32
-    ) {
-        guard role == .leader,
-            let slot = progress.firstIndex(where: { $0.member.id == peer && $0.stream == stream }),
-            peers[slot].mode == .snapshot,
-            let at = transfers.firstIndex(where: { $0.member == peers[slot].member }), transfers[at].isReading
-        else { return }
-        leadership.transfers[at].isReading = false
-        guard let bytes, !bytes.isEmpty else {
-            // A newer snapshot has replaced this one. It is offered after the back-off.
-            leadership.transfers.remove(at: at)
-            return
-        }
-        // If the offset differs, a chunk was lost meanwhile and another one must be sent first.
-        if transfers[at].sent == offset {
-            leadership.transfers[at].sent = offset + UInt64(bytes.count)
-            if options.snapshotRate > 0 {
-                let pause = UInt64(bytes.count) * 1_000_000_000 / UInt64(options.snapshotRate)
-                peers[slot].times.nextChunk = max(now, peers[slot].times.nextChunk) + pause
-            }
-            sendChunk(bytes, at: offset, of: transfers[at].snapshot, to: slot)
-        }
-        continueTransfer(to: slot)
-    }
+    // MARK: A damaged snapshot
 
     /// Stops sending a snapshot whose body is missing or damaged, whichever reader has found that (rule D3). The state
     /// machine still has its state, so a new snapshot replaces the newest one. It is offered to peers after the
@@ -366,50 +261,5 @@ extension RaftEngine {
         }
         times.snapshot = min(times.snapshot, now + 32 * options.electionTimeout.upperBound)
         takeSnapshot()
-    }
-
-    mutating func receive(_ reply: InstallSnapshotReply, from sender: Member) {
-        guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender),
-            peers[slot].mode == .snapshot, let at = transfers.firstIndex(where: { $0.member == sender }),
-            transfers[at].snapshot.id == reply.snapshot
-        else { return }
-        switch reply.outcome {
-        case .wants(let offset):
-            guard offset <= transfers[at].snapshot.size else { return }
-            updateTransfer(at, to: slot, wanted: offset)
-            continueTransfer(to: slot)
-        case .installed(let index):
-            leadership.transfers.remove(at: at)
-            peers[slot].times.probeBackoff = 0
-            peers[slot].mode = .replicate
-            peers[slot].nextIndex = max(peers[slot].matchIndex.next, min(index, log.last.index).next)
-            effects.append(.trace(.snapshotDelivered(sender.id, reply.snapshot)))
-            acknowledge(slot, through: index)
-        }
-    }
-
-    /// Updates a transfer with the offset that the peer asks for. Any progress extends the timeout, and so does the
-    /// report that the body is complete (rule S6).
-    private mutating func updateTransfer(_ at: Int, to slot: Int, wanted offset: UInt64) {
-        let transfer = transfers[at]
-        if !transfer.isAccepted || offset < transfer.acknowledged {
-            leadership.transfers[at].isAccepted = true
-            leadership.transfers[at].acknowledged = offset
-            leadership.transfers[at].sent = offset
-            leadership.transfers[at].rewoundAt = nil
-        } else if offset > transfer.acknowledged {
-            leadership.transfers[at].acknowledged = offset
-            leadership.transfers[at].sent = max(transfer.sent, offset)
-            leadership.transfers[at].rewoundAt = nil
-        } else if offset < transfer.sent, transfer.rewoundAt != offset {
-            leadership.transfers[at].rewoundAt = offset
-            leadership.transfers[at].sent = offset
-        } else if offset < transfer.snapshot.size {
-            return
-        }
-        // A learner that is receiving a large state is not stuck (D§4.2.1).
-        peers[slot].times.advanced = now
-        peers[slot].times.probeBackoff = 0
-        peers[slot].times.probeAgain = now + 4 * options.electionTimeout.upperBound
     }
 }

@@ -64,26 +64,6 @@ package struct SnapshotState: Hashable, Sendable {
     }
 }
 
-/// A snapshot that a leader is sending to a peer.
-package struct SnapshotTransfer: Hashable, Sendable {
-    package let member: Member
-    package let snapshot: Snapshot
-    /// The number of bytes that the peer has written.
-    package internal(set) var acknowledged: UInt64 = 0
-    var sent: UInt64 = 0
-    /// Whether the peer has reported how much of the body it has.
-    var isAccepted = false
-    /// Whether storage is reading a chunk for this transfer.
-    var isReading = false
-    /// The offset of the last gap that the peer reported. Data after it is sent again only once.
-    var rewoundAt: UInt64?
-
-    init(member: Member, snapshot: Snapshot) {
-        self.member = member
-        self.snapshot = snapshot
-    }
-}
-
 /// The result of `Effect.takeSnapshot`.
 package enum SnapshotResult: Hashable, Sendable {
     /// The snapshot's body is durable.

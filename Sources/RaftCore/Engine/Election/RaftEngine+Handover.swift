@@ -1,4 +1,18 @@
-import RaftMembership
+package import RaftMembership
+
+/// A leadership transfer that has not ended (D§3.10).
+package struct PendingTransfer: Hashable, Sendable {
+    /// The call that asked for the transfer; nil if the leader started it itself (rules M4, D4).
+    let id: CallID?
+    package let target: Member
+    /// Whether this leadership ends even if no other node takes over.
+    let givesUp: Bool
+    /// Whether new proposals are refused, so that the target can catch up. This begins when all entries were sent to it
+    /// (rule T1).
+    package internal(set) var isFenced = false
+    /// Whether TimeoutNow was sent to the target.
+    var isSent = false
+}
 
 // Leadership transfer (D§3.10, rules T1, T2).
 extension RaftEngine {
@@ -37,11 +51,6 @@ extension RaftEngine {
         }
         if let obstacle = obstacleToServing(slot) { return obstacle }
         return isInTouch(slot) ? nil : "node \(target) is not in touch: it could not take over"
-    }
-
-    func isInTouch(_ slot: Int) -> Bool {
-        guard !peers[slot].isSuspect, let heard = peers[slot].times.lastHeard else { return false }
-        return now - heard <= options.electionTimeout.upperBound
     }
 
     /// Transfers leadership because the committed configuration has this leader as a learner or not at all (rule M4).

@@ -1,8 +1,16 @@
 import RaftMembership
 
-// Members that leave the cluster, and members that return with a new incarnation. The leader tells a removed node of
-// its removal; the node believes only a committed configuration, and then stops (rules M4, M6). A node that lost its
-// data returns with a new incarnation (rules M10, M11).
+/// A node that the effective configuration leaves out, until it has confirmed that it knows of its removal.
+package struct Departure: Hashable, Sendable {
+    /// The index of the configuration that leaves it out.
+    var configuration: LogIndex
+    var addresses: [String]
+    /// The first round whose answer shows that the node knows of its removal.
+    var confirmingRound: UInt64?
+}
+
+// Members that leave the cluster. The leader tells a removed node of its removal; the node believes only a committed
+// configuration, and then stops (rules M4, M6).
 extension RaftEngine {
     /// Whether this node was removed from the cluster: a committed configuration, later than the last one that named
     /// this node, leaves it out. If the log no longer has the entry that named it, the configuration's record of former
@@ -130,114 +138,5 @@ extension RaftEngine {
     mutating func becameRemoved(by configuration: LogID) {
         effects.append(.trace(.removed(by: configuration)))
         effects.append(.membershipChanged)
-    }
-
-    // MARK: Members that return
-
-    private static let maximumIncarnations = 256
-
-    /// Records the incarnation of a node that the transport found at its address. Followers record it too, because any
-    /// of them may become the leader that must replace the member.
-    mutating func recordIncarnation(of peer: Member) {
-        guard peer.id != member.id else { return }
-        if let at = incarnations.firstIndex(where: { $0.id == peer.id }) {
-            incarnations[at] = peer
-        } else if incarnations.count < Self.maximumIncarnations {
-            incarnations.append(peer)
-        }
-        if isReturned(peer) { advanceMembership() }
-    }
-
-    /// Whether the configuration names an earlier incarnation of this node.
-    private func isReturned(_ peer: Member) -> Bool {
-        guard let slot = membership.slot(of: peer.id) else { return false }
-        let recorded = membership.members[slot].member.incarnation
-        return recorded < peer.incarnation && peer.incarnation.canFollow(recorded)
-    }
-
-    /// Replaces members that returned with a new incarnation. The old incarnation first loses its vote, then its place
-    /// in the configuration. Each step can be continued from the configuration alone, so any leader can finish it.
-    /// Returns true if a step was appended.
-    mutating func takeInReturned() -> Bool {
-        guard transfer == nil else { return false }
-        for peer in incarnations where isReturned(peer) {
-            guard let slot = progress.firstIndex(where: { $0.member.id == peer.id && $0.departure == nil }),
-                let heard = peers[slot].times.lastHeard,
-                // If the old incarnation still answers, a second process uses a copy of its data.
-                now - heard > options.electionTimeout.upperBound
-            else { continue }
-            let demoted =
-                membership.isVoter(peer.id)
-                ? try? membership.goal(of: [.demote(peer.id)], incarnation: { _ in .unknown })
-                : nil
-            guard let goal = demoted ?? membership.replacing(peer),
-                case .append(let next) = membership.step(toward: goal, isCaughtUp: { _ in true })
-            else { continue }
-            effects.append(.trace(.memberReturned(peer)))
-            append(next)
-            return true
-        }
-        return false
-    }
-
-    // MARK: Incarnations that were used before (rule M11)
-
-    /// Tells connected nodes that their id had a higher incarnation than theirs. A node that lost both its data and its
-    /// mark cannot know that.
-    mutating func tellOutdated() {
-        for peer in incarnations where tellIfOutdated(peer) {
-            // The node is told again when it connects again.
-            incarnations.removeAll { $0 == peer }
-        }
-    }
-
-    /// - Returns: whether the incarnation of `peer` is outdated and the peer was told so.
-    @discardableResult
-    mutating func tellIfOutdated(_ peer: Member, answering number: UInt64 = 0) -> Bool {
-        // If the recorded member still answers, `peer` is a different node that was started with the same id.
-        guard role == .leader, let highest = highestIncarnation(above: peer),
-            !isHeard(peer.id)
-        else { return false }
-        if number == 0 { effects.append(.trace(.outdatedIncarnationMet(peer, highest: highest))) }
-        send(.outdatedIncarnation(OutdatedIncarnation(highest: highest, answers: number)), to: peer)
-        return true
-    }
-
-    /// Returns the highest incarnation known for the id of `peer`; nil if `peer` is not older than that.
-    private func highestIncarnation(above peer: Member) -> Incarnation? {
-        membership.highestIncarnations.first { $0.id == peer.id && $0 > peer }?.incarnation
-    }
-
-    /// Whether the recorded member with this id was heard from within an election timeout.
-    private func isHeard(_ id: NodeID) -> Bool {
-        progress.indices.contains { slot in
-            guard peers[slot].member.id == id, let heard = peers[slot].times.lastHeard else { return false }
-            return now - heard <= options.electionTimeout.upperBound
-        }
-    }
-
-    /// Takes the next incarnation, because the id of this node had a higher one before.
-    ///
-    /// The node keeps its incarnation if a configuration names this very member: its votes and acknowledgements may
-    /// count.
-    mutating func receive(
-        _ message: OutdatedIncarnation, from sender: Member, to addressee: Member
-    ) {
-        // A wrong number must not use up the incarnations of this id.
-        guard message.highest.canFollow(.unknown) else { return }
-        guard addressee == member, message.highest >= member.incarnation, formation?.forming == nil, !isRemoved,
-            !configurations.contains(where: { $0.membership.slot(of: member) != nil })
-        else { return }
-        let isAnswer = message.answers == question || message.answers > 0 && message.answers == formation?.nonce
-        guard isAnswer else { return ask([sender.id]) }
-
-        let former = member
-        let next = Member(id: former.id, incarnation: message.highest.next(random: times.random.next()))
-        hard.member = next
-        if let at = formation?.answers.firstIndex(of: former) { formation?.answers[at] = next }
-        // The node uses the new identity towards peers only when it is durable.
-        isIdentityUnannounced = true
-        effects.append(.trace(.incarnationRaised(from: former.incarnation, toldBy: sender)))
-        persist(hardStateChanged: true)
     }
 }

@@ -1,0 +1,111 @@
+import RaftMembership
+
+// Terms and roles (§5.1), and check-quorum (D§6.2): a leader that no quorum answers steps down.
+extension RaftEngine {
+    /// The reason why this node rejects calls that only a leader can serve.
+    var rejection: Rejection {
+        if isRemoved { return .removed }
+        return hard.cluster == nil || membership.isEmpty ? .notFormed : .notLeader(leader)
+    }
+
+    /// Enters a higher term as a follower and persists it (rule V14).
+    mutating func adopt(_ newTerm: Term, leader newLeader: Member? = nil) {
+        precondition(newTerm > term, "terms only rise")
+        hard.term = newTerm
+        hard.votedFor = nil
+        enteredTerm()
+        becomeFollower(of: newLeader)
+        persist(hardStateChanged: true)
+    }
+
+    /// Adopts the higher term in a reply if its sender is a member (rules V9, V14).
+    mutating func adoptTerm(_ newTerm: Term, from sender: Member) {
+        if isMember(sender) { adopt(newTerm) }
+    }
+
+    /// Resets the state that belongs to one term.
+    mutating func enteredTerm() {
+        verified = commitIndex
+        owedVote = nil
+        owedAppendReply = nil
+        owedHeartbeatReply = nil
+        times.lastLeaderContact = nil
+    }
+
+    /// Becomes a follower. The node keeps its vote in this term (rule V3).
+    mutating func becomeFollower(of newLeader: Member?) {
+        if role == .leader { leaveLeadership() }
+        change(role: .follower, leader: newLeader)
+        resetElectionDeadline()
+    }
+
+    mutating func becomeLeader() {
+        change(role: .leader, leader: member)
+        times.election = .distantFuture
+        times.electionTimeouts = 0
+        times.waiters = .distantFuture
+        // Periodic deadlines start at a random point, so that groups on one host do not align (rule K2).
+        let period = options.heartbeatInterval
+        times.heartbeat = now + times.random.next(in: period / 2...period)
+        lead()
+        repeatUnansweredReads()
+    }
+
+    /// Ends the leadership: first answers all calls that wait for it (rules R3, W2), then removes its state.
+    private mutating func leaveLeadership() {
+        failReads(.notLeader(nil))
+        endChange(
+            .rejected(.notLeader(nil)),
+            orUnknown: "leadership was lost before the change was complete: the next leader finishes what is appended")
+        if let transfer, !transfer.isSent {
+            endTransfer(transfer, .failed("this node lost leadership before it could hand it over"))
+        } else if let transfer, transfer.id == nil {
+            // This node is outside the configuration, so no leader will contact it (rule M4).
+            endTransfer(transfer, .transferred(to: transfer.target))
+        }
+        leadership = Leadership()
+        times.heartbeat = .distantFuture
+        times.transfers = .distantFuture
+        times.commitNotice = .distantFuture
+        // Removed nodes that do not know of their removal learn it from the next leader when they ask.
+        effects.append(.membershipChanged)
+        // Proposals wait a while longer, because the next leader may commit them (rule W2).
+        times.waiters = now + 4 * options.electionTimeout.upperBound
+    }
+
+    mutating func change(role newRole: EngineRole, leader newLeader: Member?) {
+        if newRole != role {
+            role = newRole
+            // A former leader's request must not count again in later elections.
+            if newRole == .follower || newRole == .leader { candidacy = nil }
+            effects.append(.trace(.roleChanged(newRole, term)))
+        }
+        if newLeader != leader {
+            leader = newLeader
+            // A new leader serves these reads itself, at the end of `becomeLeader`.
+            if role != .leader { repeatUnansweredReads() }
+            effects.append(.trace(.leaderChanged(newLeader, term)))
+            if let newLeader { noteSuccessor(newLeader) }
+        }
+    }
+
+    // MARK: Check-quorum
+
+    /// Whether this leader heard from a quorum within `span`. The leader counts itself.
+    func hasLiveQuorum(within span: UInt64) -> Bool {
+        let own = ownSlot
+        return quorum.isSatisfied { slot in
+            if slot == own { return true }
+            guard slot < progress.count, !peers[slot].isSuspect, let heard = peers[slot].times.lastHeard else {
+                return false
+            }
+            return now - heard <= span
+        }
+    }
+
+    /// Steps down because a quorum no longer answers (D§6.2, rule V9).
+    mutating func stepDownWithoutQuorum() {
+        effects.append(.trace(.quorumLost(term)))
+        becomeFollower(of: nil)
+    }
+}

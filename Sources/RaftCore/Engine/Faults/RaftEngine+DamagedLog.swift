@@ -1,0 +1,132 @@
+import RaftMembership
+
+// A log with entries that cannot be read (rule D3). The node reports them to its leader, which sends them again.
+extension RaftEngine {
+    /// Whether the leader's request builds on an entry that is damaged on this node.
+    func isUnreadable(_ previous: LogID) -> Bool {
+        guard let damage else { return false }
+        return previous.index > log.last.index || damage.lostSnapshot > .zero
+    }
+
+    /// Tells the leader from which index on this node needs the log again. Otherwise the leader would assume that the
+    /// node lost acknowledged entries without knowing it.
+    mutating func reportDamage(to leader: Member, stream: UInt32) {
+        guard let damage else { return }
+        send(
+            .logDamaged(
+                LogDamaged(term: term, stream: stream, intact: log.last, lostSnapshot: damage.lostSnapshot)),
+            to: leader)
+    }
+
+    /// Replaces damaged entries with entries from the leader. If they match the damaged ones, all entries behind them
+    /// stay, because this node may have acknowledged them. If they conflict, the leader's log wins (§5.3). Returns
+    /// false if the entries were rejected.
+    mutating func repair(with fresh: EntryBatch) -> Bool {
+        guard let tail = damage else { return false }
+        let conflict = tail.conflict(with: fresh)
+        if let conflict, conflict <= hard.commitHint {
+            reject("the leader of term \(term) would overwrite committed entry \(conflict)")
+            return false
+        }
+        let before = log.last.index
+        log.append(fresh)
+        adoptConfigurations(in: fresh)
+        if isFenced { return false }
+        if let conflict {
+            let kept = min(conflict.previous, tail.lastIndex)
+            effects.append(.trace(.truncated(after: kept, lost: tail.lastIndex - kept)))
+            endDamage()
+            // Entries that match replace the damaged ones, because these may have been acknowledged. The same write
+            // removes the conflicting entries behind them. The remaining new entries are a separate write, because a
+            // full disk may refuse it (rule D4).
+            let repairs = kept > before ? fresh.prefix(through: kept) : .empty
+            if !repairs.isEmpty || kept < tail.lastIndex {
+                persist(truncateAfter: kept < tail.lastIndex ? kept : nil, repairs: repairs)
+            }
+            if kept < fresh.lastIndex { persist(entries: fresh.slice(from: kept.next)) }
+        } else {
+            keep(tail, behind: fresh.id(at: fresh.count - 1))
+            // These are separate writes: a full disk has reserved room for repairs, but may refuse the entries behind
+            // them (rule D4).
+            persist(repairs: fresh.prefix(through: tail.lastIndex))
+            let behind = fresh.slice(from: max(fresh.firstIndex, tail.lastIndex.next))
+            if !behind.isEmpty { persist(entries: behind) }
+        }
+        log.evict(downTo: options.cacheBytes)
+        return true
+    }
+
+    /// Keeps the damaged entries behind `last`. They do not count until a leader sends them again. The hard state
+    /// records this if they may have followed an entry other than `last`: after a restart, the two parts would
+    /// otherwise form a log that no leader ever had. Entries that were uncertain before stay uncertain, because there
+    /// may be another such place behind them.
+    private mutating func keep(_ tail: DamagedTail, behind last: LogID) {
+        let followedIt = tail.term(at: last.index) == last.term
+        var tail = tail
+        tail.removeFirst(through: last.index)
+        guard !tail.isEmpty else { return endDamage() }
+        damage = tail
+        let isInDoubt = !followedIt && tail.isInDoubt(behind: last)
+        if hard.provenThrough > .zero || isInDoubt {
+            hard.provenThrough = last.index
+        }
+    }
+
+    mutating func endDamage() {
+        guard damage != nil else { return }
+        damage = nil
+        hard.provenThrough = .zero
+        effects.append(.trace(.logRepaired(log.last.index)))
+    }
+
+    /// Decides whether a snapshot at `position` replaces the whole log. Returns false if damaged entries behind it
+    /// stay, because this node may have acknowledged them; a leader must send them again before they count. If an entry
+    /// of the log contradicts the snapshot, everything behind it belongs to another history (§5.3) and is removed.
+    mutating func replacesTail(by position: LogID) -> Bool {
+        guard let tail = damage, position.index < tail.lastIndex,
+            log.terms.term(at: position.index) ?? position.term == position.term,
+            tail.term(at: position.index) ?? position.term == position.term,
+            tail.nextTerm(after: position.index) ?? position.term >= position.term,
+            position.index <= log.last.index || position.term >= log.last.term
+        else {
+            endDamage()
+            return true
+        }
+        keep(tail, behind: position)
+        return false
+    }
+
+    // MARK: The leader
+
+    /// Handles the report of a peer that its log is damaged. The leader sends it the lost entries again, and does not
+    /// count them for a quorum until the peer acknowledges them again.
+    mutating func receive(_ message: LogDamaged, from sender: Member) {
+        guard let slot = slotOfReply(term: message.term, stream: message.stream, from: sender) else { return }
+        if peers[slot].matchIndex > .zero {
+            effects.append(.trace(.peerDamaged(sender.id, message.intact.index)))
+            peers[slot].matchIndex = .zero
+        }
+        if message.lostSnapshot > .zero {
+            let peer = peers[slot].member
+            // A snapshot covers only committed entries, and a leader has all committed entries (§5.4).
+            commit(upTo: min(message.lostSnapshot, log.last.index))
+            // An older snapshot that is being sent does not replace the lost one.
+            leadership.transfers.removeAll { $0.member == peer && $0.snapshot.last.index < message.lostSnapshot }
+            guard newestSnapshot >= message.lostSnapshot else {
+                // The peer reports the damage again after a back-off. By then the new snapshot exists.
+                takeSnapshot()
+                return
+            }
+            // The peer repeats its report at each heartbeat while the snapshot is being sent. The leader offers the
+            // snapshot again only after a back-off.
+            if peers[slot].mode == .snapshot, transfers.contains(where: { $0.member == peer }) { return }
+            offerSnapshot(to: slot)
+            return
+        }
+        var index = min(message.intact.index, log.last.index)
+        if let own = log.terms.term(at: index), own > message.intact.term {
+            index = min(index, log.terms.lastIndex(withTermAtMost: message.intact.term))
+        }
+        restart(slot, from: index.next)
+    }
+}

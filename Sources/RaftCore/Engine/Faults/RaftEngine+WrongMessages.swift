@@ -1,0 +1,105 @@
+import RaftMembership
+
+// The rules for which messages a node believes (rule N6). A node that connects may be wrong about its identity: a
+// copied directory, a wrong id, a test program. So an unexpected message only makes this node ask a question, and only
+// the answer has lasting consequences.
+extension RaftEngine {
+    /// The smallest jump of the term that is considered impossible. No cluster raises its term so far while one of its
+    /// members is away (rule V15).
+    private static let longestLeap: UInt64 = 1 << 40
+
+    /// Returns whether to process a message, by its sender, its addressee and the state of this node.
+    mutating func listens(to envelope: Envelope) -> Bool {
+        guard envelope.group == group else { return false }
+        // A message for an earlier incarnation of this node does not concern it (rule M10).
+        guard envelope.to == member || (envelope.to.id == member.id && envelope.to.incarnation == .unknown) else {
+            return false
+        }
+        // Every node gets an answer to this query: the sender may have lost even its incarnation, and must not form a
+        // second cluster.
+        if case .formationQuery = envelope.message { return true }
+        // Ignore messages from an earlier incarnation of a member: its disk is gone (rule M7).
+        guard !isSuperseded(envelope.from), !leaps(envelope.message, from: envelope.from) else { return false }
+        // A node without a cluster cannot vote or append entries (rule M9).
+        return hard.cluster != nil && !isDoubted || envelope.isFormation
+    }
+
+    private func isSuperseded(_ member: Member) -> Bool {
+        membership.highestIncarnations.contains { $0.id == member.id && $0.incarnation > member.incarnation }
+    }
+
+    /// Returns whether a message has a term that its sender cannot have reached. One wrong number could use up all
+    /// terms.
+    mutating func leaps(_ message: Message, from sender: Member) -> Bool {
+        guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.longestLeap else {
+            return false
+        }
+        ignore("node \(sender.id) speaks of term \(theirs), and this node is in term \(term): that is left alone")
+        return true
+    }
+
+    /// The number of this node's queries about itself, which the answers repeat.
+    var question: UInt64 { max(1, member.incarnation.rawValue &+ hard.startCounter) }
+
+    /// Asks nodes which cluster they belong to, and whether this node belongs to it. The incarnation of the nodes does
+    /// not matter: the transport asks at their addresses if it knows them.
+    mutating func ask(_ peers: [NodeID]) {
+        for id in peers {
+            send(.formationQuery(FormationQuery(nonce: question)), to: Member(id: id, incarnation: .unknown))
+        }
+    }
+
+    /// Reports a message that cannot be correct and is therefore ignored. The same report is not repeated.
+    mutating func ignore(_ reason: String) {
+        guard reason != lastIgnored else { return }
+        lastIgnored = reason
+        effects.append(.trace(.protocolViolation(reason)))
+    }
+
+    /// Handles a message that no correct leader sends. If the leader is a member, something is broken, and this node
+    /// stops. Otherwise the message is ignored.
+    mutating func reject(_ reason: String) {
+        if let leader, isMember(leader) { fence(reason) } else { ignore(reason) }
+    }
+
+    /// Handles a message that only a newer release can read. If it comes from the leader of the current term, it may
+    /// concern this node's log, so this node stops.
+    mutating func receivedUnreadable(from peer: NodeID, in theirs: Term, reason: String) {
+        guard theirs == term, leader?.id == peer, role != .leader else {
+            ignore("node \(peer), which does not lead, sent what this release cannot read: \(reason)")
+            return
+        }
+        fence("node \(peer) runs a newer release: \(reason); upgrade this node")
+    }
+
+    /// Checks entries before anything of them is written. Rejects an entry of a kind or with extensions that this
+    /// release does not know (rule L13), and a configuration that is invalid or belongs to another cluster.
+    mutating func checkMeaning(of batch: EntryBatch) -> Bool {
+        if batch.isPlain { return true }
+        for position in 0..<batch.count {
+            let kind = batch.kind(at: position)
+            guard kind.isKnown else {
+                reject(
+                    "entry \(batch.id(at: position)) is of kind \(kind.rawValue), which only a newer release "
+                        + "knows; upgrade this node")
+                return false
+            }
+            do {
+                try batch.withUnsafeBytes(ofEntryAt: position) { try EntryBatch.checkMeaning(kind, of: $0) }
+            } catch {
+                reject("entry \(batch.id(at: position)) cannot be applied: \(error); upgrade this node")
+                return false
+            }
+            guard kind == .configuration else { continue }
+            do {
+                let payload = try batch.withPayload(at: position) { try MembershipCodec.decode($0) }
+                guard payload.cluster != hard.cluster else { continue }
+                reject("entry \(batch.id(at: position)) belongs to cluster \(payload.cluster)")
+            } catch {
+                reject("the configuration in entry \(batch.id(at: position)) \(error)")
+            }
+            return false
+        }
+        return true
+    }
+}

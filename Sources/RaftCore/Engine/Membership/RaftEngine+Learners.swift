@@ -1,0 +1,92 @@
+import RaftMembership
+
+/// The rounds in which a learner catches up (D§4.2.1). Each round ends when the learner has all entries that the log
+/// had at its start. A round shorter than an election timeout shows that the learner keeps up.
+package struct CatchUp: Hashable, Sendable {
+    /// The last index of the log when the current round began; nil if no round is running.
+    var roundEnd: LogIndex?
+    var rounds = 0
+    package internal(set) var isDone = false
+}
+
+// Learners catch up before they become voters (D§4.2.1).
+extension RaftEngine {
+    func hasCaughtUp(_ member: Member) -> Bool {
+        guard let slot = peerSlot(of: member), peers[slot].catchUp.isDone, !peers[slot].isSuspect,
+            let heard = peers[slot].times.lastHeard
+        else { return false }
+        return now - heard <= options.electionTimeout.upperBound
+    }
+
+    /// Starts the first catch-up round of a learner. Returns true if it has already caught up.
+    mutating func beginCatchUp(_ slot: Int) -> Bool {
+        guard peers[slot].catchUp.roundEnd == nil, !peers[slot].catchUp.isDone else { return false }
+        peers[slot].catchUp.roundEnd = log.last.index
+        peers[slot].catchUp.rounds = 1
+        peers[slot].times.roundStart = now
+        peers[slot].times.advanced = now
+        return countCatchUp(slot)
+    }
+
+    /// Records that a learner made progress, and ends its catch-up round if it has reached the end. Returns true if it
+    /// has caught up.
+    mutating func countCatchUp(_ slot: Int) -> Bool {
+        peers[slot].times.advanced = now
+        guard let end = peers[slot].catchUp.roundEnd, peers[slot].matchIndex >= end else { return false }
+        // A learner that has the whole log would end the next round at once, and would have nothing more to
+        // acknowledge.
+        if now - peers[slot].times.roundStart < options.electionTimeout.lowerBound
+            || peers[slot].matchIndex == log.last.index
+        {
+            peers[slot].catchUp.roundEnd = nil
+            peers[slot].catchUp.isDone = true
+            effects.append(.trace(.learnerCaughtUp(peers[slot].member, rounds: peers[slot].catchUp.rounds)))
+            return true
+        }
+        peers[slot].catchUp.rounds += 1
+        peers[slot].catchUp.roundEnd = log.last.index
+        peers[slot].times.roundStart = now
+        return false
+    }
+
+    /// Whether the pending change waits for this learner.
+    func isAwaited(_ slot: Int) -> Bool {
+        guard let goal = change?.goal else { return false }
+        let peer = peers[slot].member
+        return goal.voters.contains(peer.id) && !membership.isVoter(peer.id) && !hasCaughtUp(peer)
+    }
+
+    /// Whether the learner has acknowledged nothing new for a long time.
+    func isStuck(_ slot: Int) -> Bool {
+        now - peers[slot].times.advanced > 20 * options.electionTimeout.upperBound
+    }
+
+    /// Whether the learner needed more than ten rounds, none of them short enough (D§4.2.1).
+    func fallsBehind(_ slot: Int) -> Bool { peers[slot].catchUp.rounds > 10 }
+
+    /// Promotes learners that were added to become voters, once they keep up. This works under any leader.
+    mutating func promoteCaughtUp() {
+        guard membership.members.contains(where: { $0.promoteWhenCaughtUp }) else { return }
+        let ready = membership.members.filter { record in
+            record.promoteWhenCaughtUp && !membership.isVoter(record.member.id) && hasCaughtUp(record.member)
+        }
+        guard !ready.isEmpty, transfer == nil else { return }
+        do {
+            let next = try promoting(ready.map(\.member.id))
+            if let next { append(next) }
+        } catch {
+            // One learner may have to wait for a full voter (rule X1). Promote the others without it.
+            for record in ready {
+                guard let next = try? promoting([record.member.id]) else { continue }
+                return append(next)
+            }
+            effects.append(.trace(.changeEnded(.failed("who has caught up stays a learner for now: \(error)"))))
+        }
+    }
+
+    private func promoting(_ learners: [NodeID]) throws -> Membership? {
+        let goal = try membership.goal(of: learners.map { .promote($0) }, incarnation: { _ in .unknown })
+        guard case .append(let next) = membership.step(toward: goal, isCaughtUp: { _ in true }) else { return nil }
+        return next
+    }
+}

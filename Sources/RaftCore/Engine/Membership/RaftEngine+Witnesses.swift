@@ -1,0 +1,86 @@
+import RaftMembership
+
+// Witnesses, which vote and keep only the positions of entries (rules X2, X4).
+extension RaftEngine {
+    /// Whether this node is a witness, which stores only the positions of entries. The content of the log decides;
+    /// while the log is empty, the configuration does.
+    package var isWitness: Bool {
+        copy == .positions || (copy == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
+    }
+
+    /// Returns whether the log may accept `batch`. From its first command on, a log has either all bodies or none (rule
+    /// X2). If the leader sends the other kind, the configuration has the wrong kind of membership for this node. The
+    /// node then stops before it writes anything, and the result is false.
+    mutating func admits(_ batch: EntryBatch) -> Bool {
+        // The usual case.
+        if batch.isPlain, copy == .whole { return true }
+        guard let theirs = batch.copy else { return true }
+        let own = copy ?? theirs
+        if let other = batch.firstEntry(notOf: own) {
+            fence(
+                "entry \(other) comes \(own == .whole ? "without its body" : "with its body"), and "
+                    + Self.otherCopy(own))
+            return false
+        }
+        copy = own
+        return true
+    }
+
+    /// Returns whether a snapshot may replace the log. Both must have bodies, or neither (rule X2). If not, the node
+    /// stops.
+    mutating func admits(_ snapshot: Snapshot) -> Bool {
+        guard let copy, copy != snapshot.copy else { return true }
+        fence(
+            "snapshot \(snapshot.last) comes \(copy == .whole ? "without its body" : "with its body"), and "
+                + Self.otherCopy(copy))
+        return false
+    }
+
+    /// Stops the node if the configuration has it as a witness but its data are a full member's, or the reverse (rule
+    /// X2).
+    mutating func checkOwnCopy() {
+        guard let copy, let slot = ownSlot, membership.members[slot].isWitness != (copy == .positions) else { return }
+        fence(
+            "the configuration has this node as a \(copy == .whole ? "witness" : "full member"), and "
+                + Self.otherCopy(copy))
+    }
+
+    private static func otherCopy(_ copy: LogCopy) -> String {
+        "its data are a \(copy == .whole ? "full member" : "witness")'s: empty its data directory, and start it again"
+    }
+
+    /// Whether this node knows if it is a witness. Before its first command, and before a configuration names it, it
+    /// does not, and a snapshot would decide it permanently (rule X2).
+    var knowsOwnCopy: Bool { copy != nil || ownSlot != nil }
+
+    // MARK: The leader
+
+    /// Returns the last entry that a peer may receive. A witness gets only entries that are on the disk of a node that
+    /// can lead. If a crash left an entry only on a witness, no node could be elected (rule X4).
+    func lastToSend(_ slot: Int) -> LogIndex {
+        guard peers[slot].isWitness else { return log.last.index }
+        return min(log.last.index, isVoter ? log.flushed : lastAtFullVoters)
+    }
+
+    /// The last entry that a full voter has on disk. It limits what witnesses get while the leader is outside its
+    /// configuration (rule M4), because this leader cannot lead again after it has transferred its leadership.
+    private var lastAtFullVoters: LogIndex {
+        var last = LogIndex.zero
+        for (slot, record) in membership.members.enumerated()
+        where membership.isVoter(record.member) && !record.isWitness && !peers[slot].isSuspect {
+            last = max(last, peers[slot].matchIndex)
+        }
+        return last
+    }
+
+    /// Sends witnesses the entries that are now on the disk of a node that can lead.
+    mutating func replicateToWitnesses() {
+        guard leadership.progress.contains(where: { $0.isWitness }) else { return }
+        for slot in progress.indices where slot < progress.count && peers[slot].isWitness {
+            replicate(to: slot)
+        }
+    }
+
+    /// Returns whether the peer stores the bodies of commands and snapshots. Witnesses do not (rule X2).
+    func getsBodies(_ slot: Int) -> Bool { !peers[slot].isWitness }
+}

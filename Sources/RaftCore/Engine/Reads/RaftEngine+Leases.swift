@@ -1,0 +1,61 @@
+import RaftMembership
+
+// The lease of a leader (D§6.4.1, rule R4): a quorum has promised to vote for no other node, so no other node can lead
+// until the lease ends. A voter's promise starts when it receives a request. The leader counts from the time when it
+// sent the request, which is earlier.
+extension RaftEngine {
+    /// The time when this leader's lease ends, by its own clock; the origin if it has no lease. It is computed after
+    /// each step from the promises of a quorum in the effective configuration.
+    var endOfLease: Instant {
+        guard role == .leader, isServing, options.leaseDrift < 100, !hasHandedOver else { return .origin }
+        // Copied once, because the search reads each peer several times.
+        let (peers, own) = (progress, ownSlot)
+        let promised = quorum.greatestReached(lowest: Instant.origin) { slot in
+            slot == own ? .distantFuture : peers[slot].promiseEnd
+        }
+        return min(promised, endByDisk)
+    }
+
+    /// The time when the oldest pending write is late. After that, the other nodes may elect a leader while this one
+    /// waits for its disk, so the lease must end (rule D5). `distantFuture` if they cannot elect one without this node.
+    private var endByDisk: Instant {
+        guard let oldest = times.writes.first, canOthersElect else { return .distantFuture }
+        return oldest.submitted + options.diskStall + 1
+    }
+
+    /// Returns the latest time at which this node is known to have been the leader: a quorum has acknowledged messages
+    /// sent at that time or later.
+    func confirmedSince() -> Instant {
+        let own = ownSlot
+        return quorum.greatestReached(lowest: Instant.origin) { slot in
+            if slot == own { return now }
+            return peers[slot].isSuspect ? .origin : peers[slot].times.acknowledged ?? .origin
+        }
+    }
+
+    /// Ends this leader's lease for the rest of the term, because another node was told to take over (rule R5).
+    mutating func endLease() {
+        guard role == .leader, !hasHandedOver else { return }
+        leadership.hasHandedOver = true
+        effects.append(.trace(.leaseEnded(term)))
+    }
+
+    // MARK: Promises of peers
+
+    mutating func noteAcknowledged(beat round: UInt64, promise: UInt64, by slot: Int) {
+        guard let sent = peers[slot].times.beat.answer(round) else { return }
+        peers[slot].times.roundTrip = now - sent
+        effects.append(.roundTrip(peers[slot].member.id, nanoseconds: now - sent))
+        renewPromise(of: slot, promise, sentAt: sent)
+    }
+
+    mutating func noteAcknowledged(request sequence: UInt64, promise: UInt64, by slot: Int) {
+        guard let sent = peers[slot].times.request.answer(sequence) else { return }
+        renewPromise(of: slot, promise, sentAt: sent)
+    }
+
+    private mutating func renewPromise(of slot: Int, _ promise: UInt64, sentAt sent: Instant) {
+        let counted = promise / 100 * UInt64(100 - options.leaseDrift)
+        peers[slot].times.renewPromise(of: counted, sentAt: sent)
+    }
+}

@@ -1,0 +1,142 @@
+import RaftMembership
+
+// A leader's heartbeats and their replies. They carry the commit index and the current read round, and show whether
+// requests were lost. The leader does its periodic checks with each of them (rule K2).
+extension RaftEngine {
+    mutating func heartbeatDeadlineReached() {
+        guard role == .leader else {
+            times.heartbeat = .distantFuture
+            return
+        }
+        if isDiskStalled() {
+            if canOthersElect {
+                giveUpForDisk()
+                return
+            }
+            waitForDisk()
+        }
+        guard hasLiveQuorum(within: options.electionTimeout.upperBound) else {
+            stepDownWithoutQuorum()
+            return
+        }
+        // The start is random and the interval is fixed, so heartbeats do not drift (rule K2). Heartbeats missed during
+        // a pause are skipped.
+        let missed = (now - times.heartbeat) / options.heartbeatInterval
+        times.heartbeat = times.heartbeat + (missed + 1) * options.heartbeatInterval
+        endDepartures()
+        startReadRound()
+        advanceMembership()
+        tellOutdated()
+        repeatTimeoutNow()
+        handOverToServe()
+        handOverToBetter()
+        for slot in progress.indices where now >= peers[slot].times.probeAgain {
+            if peers[slot].isProbing {
+                peers[slot].isProbing = false
+                // The entries of the last probe may still be on their way (rule P9). New ones test a full disk.
+                if !peers[slot].isSuspect, !peers[slot].isReading { probe(slot, withEntries: peers[slot].lacksRoom) }
+            } else if peers[slot].mode == .snapshot, !peers[slot].isSuspect {
+                offerSnapshot(to: slot)
+            }
+        }
+    }
+
+    /// Sends heartbeats with the current read round to all peers.
+    mutating func broadcastHeartbeat() {
+        for slot in progress.indices { sendHeartbeat(to: slot) }
+    }
+
+    private mutating func sendHeartbeat(to slot: Int) {
+        let peer = peers[slot].member
+        if peer == member { return }
+        // `previous` is the peer's `matchIndex`, so a heartbeat that overtakes an AppendEntries request causes no false
+        // conflict (rule L3).
+        let match = peers[slot].matchIndex
+        let previous = log.terms.term(at: match).map { LogID(term: $0, index: match) } ?? .zero
+        let commit = min(commitIndex, previous.index)
+        peers[slot].toldCommit = max(peers[slot].toldCommit, commit)
+        noteDeparture(slot, told: commit)
+        peers[slot].times.beat.send(readRound, at: now)
+        send(
+            .heartbeat(
+                Heartbeat(
+                    term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
+                    obstacle: obstacleToForwarding(by: slot))),
+            to: peer)
+    }
+
+    /// Tells an idle peer the new commit index with a heartbeat, usually after a short delay, which gives the next
+    /// request a chance to carry it.
+    mutating func noteCommit(for slot: Int) {
+        guard peers[slot].lacks(commit: commitIndex) else { return }
+        // The callers of forwarded commands wait on that peer (rule W10).
+        if peers[slot].toldCommit < peers[slot].forwarded.index { return sendHeartbeat(to: slot) }
+        guard times.commitNotice == .distantFuture else { return }
+        times.commitNotice = now + options.heartbeatInterval / 16
+        times.noticedCommit = commitIndex
+    }
+
+    mutating func commitNoticeDeadlineReached() {
+        times.commitNotice = .distantFuture
+        guard role == .leader else { return }
+        for slot in progress.indices where peers[slot].lacks(commit: times.noticedCommit) { sendHeartbeat(to: slot) }
+        // The next request may still carry a commit that is younger than this notice.
+        for slot in progress.indices where peers[slot].mode == .replicate { noteCommit(for: slot) }
+    }
+
+    // MARK: Replies
+
+    mutating func receive(_ reply: HeartbeatReply, from sender: Member) {
+        guard let slot = slotOfReply(term: reply.term, stream: reply.stream, from: sender) else { return }
+        guard reply.hasMatch else {
+            // A heartbeat builds on what the peer acknowledged in this very term, so the peer lost entries (rule L3).
+            suspect(slot)
+            return
+        }
+        noteAcknowledged(beat: reply.round, promise: reply.promise, by: slot)
+        if reply.round > peers[slot].confirmedRound, reply.round <= readRound {
+            peers[slot].confirmedRound = reply.round
+            confirmReads()
+            if peers[slot].departure != nil {
+                endDepartures()
+                guard slot < progress.count, peers[slot].member == sender else { return }
+            }
+        }
+        noteRoom(of: slot, lacksRoom: reply.lacksRoom)
+        peers[slot].isHalted = reply.isHalted
+        peers[slot].fitness = reply.fitness
+        if peers[slot].isProbing, !reply.lacksRoom, reply.accepted >= peers[slot].nextIndex.previous {
+            // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
+            peers[slot].isProbing = false
+            peers[slot].mode = .replicate
+        }
+        if peers[slot].mode == .replicate {
+            acknowledge(slot, through: reply.matched)
+            guard let slot = peerSlot(of: sender) else { return }
+            noticeLoss(slot, accepted: reply.accepted)
+        }
+    }
+
+    /// Finds out whether requests were lost. A slow disk does not look like a loss, because the accepted index rises as
+    /// soon as a request arrives.
+    private mutating func noticeLoss(_ slot: Int, accepted: LogIndex) {
+        let isWaiting = accepted < peers[slot].nextIndex.previous
+        if accepted > peers[slot].acceptedIndex || !isWaiting {
+            peers[slot].acceptedIndex = max(accepted, peers[slot].acceptedIndex)
+            peers[slot].times.stalledSince = nil
+        }
+        guard isWaiting else { return }
+        guard let since = peers[slot].times.stalledSince else {
+            peers[slot].times.stalledSince = now
+            return
+        }
+        let timeout = max(peers[slot].times.lossTimeout, options.electionTimeout.lowerBound)
+        guard now - since >= timeout + roundTrip(to: slot) else { return }
+        peers[slot].times.lossTimeout = min(2 * timeout, 16 * options.electionTimeout.upperBound)
+        peers[slot].times.stalledSince = nil
+        // The entries may only be slow, and copies would make a narrow link slower still. An empty request follows them
+        // instead. If they were lost, the peer answers it with a conflict (rule P9).
+        if peers[slot].nextIndex.previous < log.base.index { return restart(slot, from: accepted.next) }
+        sendRequest(.empty, to: slot)
+    }
+}
