@@ -158,7 +158,7 @@ extension Driver {
     }
 
     var role: RaftRole {
-        if engine.isFenced { return .fenced }
+        if engine.hasFailed { return .fenced }
         if engine.isRemoved, engine.role != .leader { return .removed }
         switch engine.role {
         case .leader: return .leader

@@ -12,7 +12,7 @@ extension Driver {
         tracer.critical(kind, "node \(engine.member.id) stops: \(reason)", fields: [.reason(reason)])
         // Keep only the effects from before the failure: `endCalls` ends all pending calls below.
         let ordered = engine.takeEffects()
-        engine.fence(reason)
+        engine.fail(because: reason)
         engine.effects = ordered
         endCalls(
             unknown: RaftError(.unknown, "the node stopped before the command was committed: \(reason)"),
@@ -41,7 +41,7 @@ extension Driver {
         isStopped = true
         let error = RaftError(.stopped, "the node is shutting down")
         if failure == nil { failure = error }
-        engine.isFenced = true
+        engine.hasFailed = true
         engine.failReads(.fenced)
         // `endCalls` ends all pending calls below.
         engine.effects.removeAll()

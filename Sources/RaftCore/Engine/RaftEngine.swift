@@ -44,7 +44,7 @@ package struct RaftEngine: Hashable, Sendable {
     private(set) var ownSlot: Int?
     /// Whether this node votes in the configuration in effect.
     private(set) var isVoter: Bool
-    package internal(set) var isFenced = false
+    package internal(set) var hasFailed = false
     /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
     package internal(set) var copy: LogCopy?
     @Boxed package internal(set) var snapshots: SnapshotState
@@ -150,13 +150,13 @@ package struct RaftEngine: Hashable, Sendable {
     /// The time when this follower last heard from the leader of its term (rule V9).
     package var lastLeaderContact: Instant? { times.lastLeaderContact }
     /// The time when the driver must send `Input.deadlineReached`. A stopped node has no deadline.
-    package var nextDeadline: Instant { isFenced ? .distantFuture : times.deadline }
+    package var nextDeadline: Instant { hasFailed ? .distantFuture : times.deadline }
     /// The time when this leader's lease ends, by its own clock; the origin if it has no lease (rule R4).
     package var leaseEnd: Instant { times.leaseEnd }
 
     /// Processes an input and adds the results to `effects`.
     package mutating func step(_ input: Input, at now: Instant) {
-        if isFenced {
+        if hasFailed {
             refuse(input)
             return
         }
@@ -209,7 +209,7 @@ package struct RaftEngine: Hashable, Sendable {
 
     /// Processes a message like `Input.received`, without the cost of wrapping and copying it.
     package mutating func receive(_ envelope: Envelope, at now: Instant) {
-        if isFenced { return }
+        if hasFailed { return }
         times.now = now
         if listens(to: envelope) { receive(envelope.message, from: envelope.from, to: envelope.to) }
         endStep()
@@ -316,9 +316,10 @@ package struct RaftEngine: Hashable, Sendable {
         }
     }
 
-    mutating func fence(_ reason: String) {
-        guard !isFenced else { return }
-        isFenced = true
+    /// Stops this node for good, because its state or that of its leader cannot be trusted.
+    mutating func fail(because reason: String) {
+        guard !hasFailed else { return }
+        hasFailed = true
         effects.append(.trace(.protocolViolation(reason)))
         failReads(.fenced)
         endChange(.rejected(.fenced), orUnknown: "this node has stopped itself")

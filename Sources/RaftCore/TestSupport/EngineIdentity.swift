@@ -68,7 +68,7 @@ extension RaftEngine {
             hasher.combine(logged.id.index.rawValue)
             hasher.combine(logged.id.term.rawValue)
         }
-        hasher.combine(isFenced)
+        hasher.combine(hasFailed)
         hasher.combine(copy == .positions)
         hasher.combine(copy != nil)
         hasher.combine(verified.rawValue)
@@ -101,7 +101,7 @@ extension RaftEngine {
         if let transfer {
             hasher.combine(transfer.target.id.rawValue)
             hasher.combine(transfer.id != nil)
-            hasher.combine(transfer.isFenced)
+            hasher.combine(transfer.blocksProposals)
             hasher.combine(transfer.isSent)
         }
         for slot in progress.indices.dropFirst(membership.members.count) {

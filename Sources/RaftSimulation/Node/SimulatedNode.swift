@@ -91,7 +91,7 @@ final class SimulatedNode: @unchecked Sendable {
 
     var isUp: Bool { process != nil }
     /// Whether it runs and has not stopped itself.
-    var isWorking: Bool { process?.driver.map { !$0.engine.isFenced } ?? false }
+    var isWorking: Bool { process?.driver.map { !$0.engine.hasFailed } ?? false }
     var isLeader: Bool { process?.driver?.engine.role == .leader && isWorking }
     var member: Member? { process?.driver?.engine.member ?? disk.image.hardState?.member }
 }

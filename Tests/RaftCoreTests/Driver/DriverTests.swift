@@ -216,7 +216,7 @@ struct DriverTests {
         let commits = bench.storage.commits.count
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown, .unknown])
         #expect(bench.reads.results.count == 1)
-        #expect(bench.failures.errors.count == 1 && bench.engine.isFenced)
+        #expect(bench.failures.errors.count == 1 && bench.engine.hasFailed)
         bench.storage.fail(nil)
         bench.propose(3)
         bench.read()

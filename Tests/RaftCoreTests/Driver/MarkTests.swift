@@ -60,7 +60,7 @@ struct DriverMarkTests {
         bench.propose(1)
         bench.settle()
         history.failMarks(StorageError(.io, "the disk of the mark is gone"))
-        for _ in 0..<60 where !bench.engine.isFenced {
+        for _ in 0..<60 where !bench.engine.hasFailed {
             bench.ring()
             bench.settle()
         }
@@ -109,7 +109,7 @@ struct DriverMarkTests {
         let error = try #require(bench.failures.errors.first)
         #expect(error.code == .amnesiac && error.outcome == .unknown && !error.message.contains("\n"))
         #expect(error.message.contains("start 6 was seen before") && error.message.contains("takes no part"))
-        #expect(bench.engine.isFenced && bench.proposals.errors.map(\.outcome) == [.unknown])
+        #expect(bench.engine.hasFailed && bench.proposals.errors.map(\.outcome) == [.unknown])
         _ = bench.transport.take()
         bench.receive(.heartbeat(Heartbeat(term: 9, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.settle()

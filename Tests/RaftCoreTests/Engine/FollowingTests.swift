@@ -236,7 +236,7 @@ struct FollowingTests {
             #expect(follower.step(.futureMessage(peer, term, "kind 12")).fences.isEmpty)
         }
         let effects = follower.step(.futureMessage(3, 2, "kind 12"))
-        #expect(effects.fences.first?.contains("node 3") == true && follower.engine.isFenced)
+        #expect(effects.fences.first?.contains("node 3") == true && follower.engine.hasFailed)
     }
 
     @Test("A configuration that cannot be read fences the node and is not written (L13, M2)", arguments: [true, false])
@@ -272,10 +272,10 @@ struct FollowingTests {
 
     @Test("A request that no correct leader sends fences the node only if a member has sent it (L2, N6)")
     func impossibleRequests() throws {
-        for (sender, isFenced) in [(2, true), (9, false)] as [(UInt64, Bool)] {
+        for (sender, hasFailed) in [(2, true), (9, false)] as [(UInt64, Bool)] {
             var follower = try TestEngine(log: [1, 1], commit: 3)
             let effects = follower.receive(follower.append(2, after: Self.id(1, 1), [2]), from: sender)
-            #expect(follower.engine.isFenced == isFenced && follower.engine.log.last == Self.id(3, 1))
+            #expect(follower.engine.hasFailed == hasFailed && follower.engine.log.last == Self.id(3, 1))
             #expect(effects.events.contains { if case .protocolViolation = $0 { true } else { false } })
         }
     }

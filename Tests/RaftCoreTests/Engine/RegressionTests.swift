@@ -111,7 +111,7 @@ struct RegressionTests {
                 AppendEntries(
                     term: 3, stream: 1, sequence: 1, previous: TestEngine.id(1, 2), leaderCommit: 0,
                     entries: builder.finish())), from: 1)
-        #expect(!follower.engine.isFenced && follower.engine.log.last.index == 2)
+        #expect(!follower.engine.hasFailed && follower.engine.log.last.index == 2)
     }
 
     @Test("A late probe from an earlier term changes nothing (P3)")

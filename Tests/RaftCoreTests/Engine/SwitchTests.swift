@@ -49,7 +49,7 @@
                     AppendEntries(
                         term: 2, stream: 1, sequence: 1, previous: TestEngine.id(1, 1), leaderCommit: 2,
                         entries: builder.finish())))
-            return follower.engine.isFenced && follower.engine.log.last.index == 1
+            return follower.engine.hasFailed && follower.engine.log.last.index == 1
         }
 
         /// L3: a peer that has lost acknowledged entries no longer counts for a commit.

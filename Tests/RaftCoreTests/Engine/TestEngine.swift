@@ -153,7 +153,7 @@ struct TestEngine {
     /// Fences the node.
     @discardableResult
     mutating func stopItself() -> Effects {
-        engine.fence("a test")
+        engine.fail(because: "a test")
         return engine.takeEffects()
     }
 

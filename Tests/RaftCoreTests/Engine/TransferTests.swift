@@ -29,7 +29,7 @@ struct TransferTests {
         // While the leader searches for the last common entry, it accepts proposals.
         #expect(leader.propose([[1]]).refusal == nil)
         let fenced = leader.receive(leader.matched(1, by: 3), from: 3)
-        #expect(leader.engine.transfer?.isFenced == true && fenced.timeoutNows.isEmpty)
+        #expect(leader.engine.transfer?.blocksProposals == true && fenced.timeoutNows.isEmpty)
         #expect(leader.propose([[2]]).refusal == .transferring(TestEngine.member(3)))
         leader.persist()
         #expect(leader.acknowledge(2).timeoutNows.isEmpty)

@@ -161,7 +161,7 @@ struct WitnessTests {
             let last = node.engine.log.last
             let effects = node.receive(
                 Self.append(isThin ? later.withoutBodies() : later, after: last, sequence: 2))
-            #expect(node.engine.isFenced && node.engine.log.last == last && effects.writes.isEmpty)
+            #expect(node.engine.hasFailed && node.engine.log.last == last && effects.writes.isEmpty)
             #expect(effects.fences.first?.contains("empty its data directory") == true)
         }
     }
@@ -174,7 +174,7 @@ struct WitnessTests {
             node.receive(Self.append(isThin ? entries.withoutBodies() : entries, after: TestEngine.id(1, 1)))
             let named = node.receive(
                 node.append(2, after: node.engine.log.last, configurations: [Self.three], sequence: 2))
-            #expect(node.engine.isFenced, "\(id)")
+            #expect(node.engine.hasFailed, "\(id)")
             #expect(named.fences.first?.contains("empty its data directory") == true)
         }
     }
@@ -191,7 +191,7 @@ struct WitnessTests {
             snapshot.size = isThin ? 4096 : 0
             let effects = node.receive(
                 .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
-            #expect(node.engine.isFenced && effects.writes.isEmpty, "\(isThin)")
+            #expect(node.engine.hasFailed && effects.writes.isEmpty, "\(isThin)")
             #expect(effects.fences.first?.contains("empty its data directory") == true)
             #expect(!effects.orders.contains { if case .receiveSnapshot = $0 { true } else { false } })
         }

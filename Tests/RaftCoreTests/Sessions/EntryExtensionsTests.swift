@@ -100,7 +100,7 @@ struct EntryExtensionsTests {
                         AppendEntries(
                             term: 2, stream: 1, sequence: 1, previous: last, leaderCommit: 0,
                             entries: builder.finish())))))
-        #expect(follower.engine.isFenced)
+        #expect(follower.engine.hasFailed)
         #expect(effects.writes.allSatisfy { $0.entries.isEmpty })
     }
 

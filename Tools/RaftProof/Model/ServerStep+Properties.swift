@@ -88,7 +88,7 @@ extension ServerStep {
         if engine.role != .follower { checkRole() }
         checkCalls()
         // A node that has fenced itself does not complete its last write.
-        if !engine.isFenced { checkLog(logs) }
+        if !engine.hasFailed { checkLog(logs) }
         if let broken = engine.brokenInvariant() { fail("invariants", broken) }
         if engine.role != .leader || engine.term != old.term {
             ghost.suspects = 0

@@ -188,7 +188,7 @@ extension ServerStep {
 
     /// Checks, after the step, that every call for a snapshot ends once the work in progress is done (rule W1).
     mutating func checkCalls() {
-        guard !errands.calls.isEmpty, !engine.isFenced, engine.snapshots.taking == nil,
+        guard !errands.calls.isEmpty, !engine.hasFailed, engine.snapshots.taking == nil,
             engine.snapshots.installing == nil, writes.isEmpty
         else { return }
         fail("W1", "a request for a snapshot waits, but no work is in progress that would end it")

@@ -41,8 +41,9 @@ extension RaftEngine {
         guard role != .leader, mayCampaign, !isIdentityUnannounced else { return }
         // The node never enters a term that the message format cannot represent (rule V15).
         guard term.next.rawValue < maximumWireValue else {
-            fence(
-                "terms are used up: a peer has raised the term to \(term), after which no format can carry another"
+            fail(
+                because:
+                    "terms are used up: a peer has raised the term to \(term), after which no format can carry another"
             )
             return
         }

@@ -9,7 +9,7 @@ package struct PendingTransfer: Hashable, Sendable {
     let givesUp: Bool
     /// Whether new proposals are refused, so that the target can catch up. This begins when all entries were sent to it
     /// (rule T1).
-    package internal(set) var isFenced = false
+    package internal(set) var blocksProposals = false
     /// Whether TimeoutNow was sent to the target.
     var isSent = false
 }
@@ -75,9 +75,9 @@ extension RaftEngine {
     mutating func advanceTransfer() {
         guard let pending = transfer, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
         if let obstacle = obstacleToServing(slot) { return replaceSuccessor(pending, because: obstacle) }
-        if !pending.isFenced {
+        if !pending.blocksProposals {
             guard peers[slot].mode == .replicate, peers[slot].nextIndex > log.last.index else { return }
-            transfer?.isFenced = true
+            transfer?.blocksProposals = true
             // Proposals are refused for a short time only: a node that cannot take over within an election timeout will
             // not do so later.
             times.transfer = now + options.electionTimeout.upperBound
@@ -126,7 +126,7 @@ extension RaftEngine {
         let reason: String
         if role != .leader {
             reason = "\(name) did not take over in time, and this node leads no more: another election is due"
-        } else if pending.isFenced {
+        } else if pending.blocksProposals {
             reason = "\(name) did not take over in time: this node \(pending.givesUp ? "gives up" : "leads on")"
         } else {
             reason = "\(name) could not be caught up in time: this node \(pending.givesUp ? "gives up" : "leads on")"

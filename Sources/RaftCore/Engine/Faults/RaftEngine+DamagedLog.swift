@@ -31,7 +31,7 @@ extension RaftEngine {
         let before = log.last.index
         log.append(fresh)
         adoptConfigurations(in: fresh)
-        if isFenced { return false }
+        if hasFailed { return false }
         if let conflict {
             let kept = min(conflict.previous, tail.lastIndex)
             effects.append(.trace(.truncated(after: kept, lost: tail.lastIndex - kept)))

@@ -59,7 +59,7 @@ extension RaftEngine {
     /// Handles a message that no correct leader sends. If the leader is a member, something is broken, and this node
     /// stops. Otherwise the message is ignored.
     mutating func reject(_ reason: String) {
-        if let leader, isMember(leader) { fence(reason) } else { ignore(reason) }
+        if let leader, isMember(leader) { fail(because: reason) } else { ignore(reason) }
     }
 
     /// Handles a message that only a newer release can read. If it comes from the leader of the current term, it may
@@ -69,7 +69,7 @@ extension RaftEngine {
             ignore("node \(peer), which does not lead, sent what this release cannot read: \(reason)")
             return
         }
-        fence("node \(peer) runs a newer release: \(reason); upgrade this node")
+        fail(because: "node \(peer) runs a newer release: \(reason); upgrade this node")
     }
 
     /// Checks entries before anything of them is written. Rejects an entry of a kind or with extensions that this

@@ -25,7 +25,7 @@ extension RaftEngine {
             do {
                 let payload = try batch.withPayload(at: position) { try MembershipCodec.decode($0) }
                 guard payload.cluster == hard.cluster else {
-                    fence("entry \(id) belongs to cluster \(payload.cluster)")
+                    fail(because: "entry \(id) belongs to cluster \(payload.cluster)")
                     return
                 }
                 configurations.append(LoggedMembership(id: id, membership: payload.membership))
@@ -34,7 +34,7 @@ extension RaftEngine {
                 }
                 effects.append(.trace(.configurationAdopted(id, payload.membership)))
             } catch {
-                fence("the configuration in entry \(id) \(error)")
+                fail(because: "the configuration in entry \(id) \(error)")
                 return
             }
             configurationChanged()

@@ -17,8 +17,8 @@ extension RaftEngine {
         guard let theirs = batch.copy else { return true }
         let own = copy ?? theirs
         if let other = batch.firstEntry(notOf: own) {
-            fence(
-                "entry \(other) comes \(own == .whole ? "without its body" : "with its body"), and "
+            fail(
+                because: "entry \(other) comes \(own == .whole ? "without its body" : "with its body"), and "
                     + Self.otherCopy(own))
             return false
         }
@@ -30,8 +30,8 @@ extension RaftEngine {
     /// stops.
     mutating func admits(_ snapshot: Snapshot) -> Bool {
         guard let copy, copy != snapshot.copy else { return true }
-        fence(
-            "snapshot \(snapshot.last) comes \(copy == .whole ? "without its body" : "with its body"), and "
+        fail(
+            because: "snapshot \(snapshot.last) comes \(copy == .whole ? "without its body" : "with its body"), and "
                 + Self.otherCopy(copy))
         return false
     }
@@ -40,8 +40,8 @@ extension RaftEngine {
     /// X2).
     mutating func checkOwnCopy() {
         guard let copy, let slot = ownSlot, membership.members[slot].isWitness != (copy == .positions) else { return }
-        fence(
-            "the configuration has this node as a \(copy == .whole ? "witness" : "full member"), and "
+        fail(
+            because: "the configuration has this node as a \(copy == .whole ? "witness" : "full member"), and "
                 + Self.otherCopy(copy))
     }
 

@@ -127,7 +127,7 @@ extension RaftEngine {
         leadership.reads.held = []
         leadership.reads.unconfirmed = []
         leadership.reads.confirmed = []
-        if isFenced { failFollowerReads() }
+        if hasFailed { failFollowerReads() }
     }
 
     // MARK: Answers to followers

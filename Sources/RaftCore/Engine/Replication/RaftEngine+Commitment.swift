@@ -55,7 +55,7 @@ extension RaftEngine {
     mutating func acknowledge(_ slot: Int, through index: LogIndex) {
         let peer = peers[slot].member
         guard index <= log.last.index else {
-            fence("node \(peers[slot].member.id) acknowledges entry \(index), which this leader never had")
+            fail(because: "node \(peers[slot].member.id) acknowledges entry \(index), which this leader never had")
             return
         }
         if index > peers[slot].matchIndex {

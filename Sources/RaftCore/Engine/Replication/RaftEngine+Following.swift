@@ -14,7 +14,7 @@ extension RaftEngine {
         guard acknowledgeLeader(sender, term: request.term) else {
             // The sender learns the higher term from the reply (rule V9). The reply uses stream 0, which no leader
             // uses, so the sender ignores the rest even if it leads this term by now (rule P3).
-            if !isFenced {
+            if !hasFailed {
                 reply(to: sender, stream: 0, sequence: request.sequence, .conflict(hint: .zero))
             }
             return
@@ -44,7 +44,7 @@ extension RaftEngine {
 
     mutating func receive(_ heartbeat: Heartbeat, from sender: Member) {
         guard acknowledgeLeader(sender, term: heartbeat.term) else {
-            if !isFenced {
+            if !hasFailed {
                 replyToHeartbeat(
                     from: sender, OwedReply(stream: 0, number: heartbeat.round, hasMatch: false))
             }
@@ -153,7 +153,7 @@ extension RaftEngine {
         log.append(fresh)
         adoptConfigurations(in: fresh)
         // Never write what this node cannot read: it could not start again (rule L13).
-        if isFenced { return false }
+        if hasFailed { return false }
         persist(truncateAfter: cut, entries: fresh)
         log.evict(downTo: options.cacheBytes)
         return true

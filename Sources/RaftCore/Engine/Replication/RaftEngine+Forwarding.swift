@@ -41,9 +41,9 @@ extension RaftEngine {
 
     /// Whether this node's own commands go to another leader: it does not lead, or it hands over its leadership.
     var forwardsCommands: Bool {
-        guard role != .leader else { return transfer?.isFenced == true && !isFenced && appliesSoon }
+        guard role != .leader else { return transfer?.blocksProposals == true && !hasFailed && appliesSoon }
         guard case .notLeader = rejection else { return false }
-        return !isFenced && appliesSoon
+        return !hasFailed && appliesSoon
     }
 
     /// The leader to which this node may send commands now; nil until a leader has said that it appends them.

@@ -25,7 +25,7 @@ extension RaftEngine {
     package mutating func propose(_ commands: [some ProposedEntry], at now: Instant) -> (
         count: Int, refusal: Rejection?
     ) {
-        if isFenced { return (0, .fenced) }
+        if hasFailed { return (0, .fenced) }
         times.now = now
         let (count, bytes, refusal) = admission(of: commands)
         if count > 0 { append(commands.prefix(count), bytes: bytes) }
@@ -36,7 +36,7 @@ extension RaftEngine {
     /// Returns how many of `commands` this leader accepts now, their size, and the reason to refuse the others.
     func admission(of commands: [some ProposedEntry]) -> (count: Int, bytes: Int, refusal: Rejection?) {
         if let why = ensureLeading() { return (0, 0, why) }
-        if let transfer, transfer.isFenced { return (0, 0, .transferring(transfer.target)) }
+        if let transfer, transfer.blocksProposals { return (0, 0, .transferring(transfer.target)) }
         if halt != nil { return (0, 0, .halted) }
         if let full = disksWithoutRoom { return (0, 0, .diskFull(full)) }
         // Accept as many commands as fit under the limit of uncommitted bytes. If nothing is uncommitted, one command

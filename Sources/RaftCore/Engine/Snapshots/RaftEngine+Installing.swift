@@ -4,7 +4,7 @@ import RaftMembership
 extension RaftEngine {
     mutating func receive(_ request: InstallSnapshot, from sender: Member) {
         guard acknowledgeLeader(sender, term: request.term) else {
-            if !isFenced {
+            if !hasFailed {
                 answer(sender, stream: 0, snapshot: request.snapshot.id, .wants(0))
             }
             return

@@ -7,7 +7,7 @@ extension RaftEngine {
     /// - Returns: whether it was ordered.
     @discardableResult
     mutating func takeSnapshot() -> Bool {
-        guard snapshots.taking == nil, snapshots.installing == nil, !snapshots.isImpossible, !isFenced, halt == nil,
+        guard snapshots.taking == nil, snapshots.installing == nil, !snapshots.isImpossible, !hasFailed, halt == nil,
             let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
             isBetterSnapshot(at: applySubmitted), applySubmitted >= snapshots.lost, knowsOwnCopy,
             // The configuration at that position, unless a later committed one has already replaced it.
