@@ -92,7 +92,7 @@ package struct RaftEngine: Hashable, Sendable {
     var candidacy: Candidacy?
     package internal(set) var leadership = Leadership()
     /// The pending leadership transfer. It is kept after the leadership ends, until its outcome is known.
-    package internal(set) var transfer: PendingTransfer?
+    package internal(set) var handover: PendingHandover?
 
     package internal(set) var times: Times
     /// The effects of all steps since the caller last took them.
@@ -187,7 +187,7 @@ package struct RaftEngine: Hashable, Sendable {
             giveUpChange(id)
             giveUpBootstrap(id)
         case .transferRequested(let id, let target, let givesUp):
-            transfer(id, to: target, givesUp: givesUp)
+            requestHandover(id, to: target, givesUp: givesUp)
         case .shutdownAnnounced: times.succession.own.isStopping = true
         case .paceMeasured(let writeTime, let hasSlowDisk, let isDelayed):
             times.succession.own.writeMicroseconds = UInt32(clamping: writeTime / 1000)
@@ -290,7 +290,7 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func deadlineReached() {
         if now >= times.formation { formationDeadlineReached() }
         if now >= times.change { changeDeadlineReached() }
-        if now >= times.transfer { transferDeadlineReached() }
+        if now >= times.handover { handoverDeadlineReached() }
         if now >= times.snapshot { snapshotDeadlineReached() }
         if now >= times.transfers { transfersDeadlineReached() }
         if now >= times.waiters {
@@ -323,7 +323,7 @@ package struct RaftEngine: Hashable, Sendable {
         effects.append(.trace(.protocolViolation(reason)))
         failReads(.fenced)
         endChange(.rejected(.fenced), orUnknown: "this node has stopped itself")
-        if let transfer { endTransfer(transfer, .rejected(.fenced)) }
+        if let handover { endHandover(handover, .rejected(.fenced)) }
         effects.append(.abandon(after: .zero))
         effects.append(.fence(reason))
     }

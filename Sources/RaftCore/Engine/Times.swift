@@ -140,7 +140,7 @@ package struct Times: Sendable {
     /// The time until which new members may report their identity.
     var newMembers = Instant.distantFuture
     /// The time when a leadership transfer fails because it took too long (rule T1).
-    var transfer = Instant.distantFuture
+    var handover = Instant.distantFuture
     /// The time when the next periodic snapshot is due.
     var snapshot = Instant.distantFuture
     /// The time when a snapshot transfer that waits for the rate limit continues.
@@ -178,7 +178,7 @@ package struct Times: Sendable {
     var next: Instant {
         min(
             min(min(election, heartbeat), min(commitNotice, formation)),
-            min(min(waiters, min(followerReads, disk)), min(min(change, transfer), min(snapshot, transfers))))
+            min(min(waiters, min(followerReads, disk)), min(min(change, handover), min(snapshot, transfers))))
     }
 }
 

@@ -98,11 +98,11 @@ extension RaftEngine {
             for id in change.goal?.voters ?? [] { hasher.combine(id.rawValue) }
             for record in change.goal?.members ?? [] { hasher.combine(record.member.id.rawValue) }
         }
-        if let transfer {
-            hasher.combine(transfer.target.id.rawValue)
-            hasher.combine(transfer.id != nil)
-            hasher.combine(transfer.blocksProposals)
-            hasher.combine(transfer.isSent)
+        if let handover {
+            hasher.combine(handover.target.id.rawValue)
+            hasher.combine(handover.id != nil)
+            hasher.combine(handover.blocksProposals)
+            hasher.combine(handover.isSent)
         }
         for slot in progress.indices.dropFirst(membership.members.count) {
             hasher.combine(progress[slot].member.id.rawValue)

@@ -42,7 +42,7 @@ extension RaftEngine {
         if times.commitNotice != .distantFuture { times.commitNotice = later }
         if times.waiters != .distantFuture { times.waiters = later }
         if times.change != .distantFuture { times.change = later }
-        if times.transfer != .distantFuture { times.transfer = later }
+        if times.handover != .distantFuture { times.handover = later }
         times.election = .distantFuture
         times.heartbeat = .distantFuture
         times.formation = .distantFuture
@@ -52,7 +52,7 @@ extension RaftEngine {
         case .heartbeat, .probe, .silence: times.heartbeat = now
         case .commitNotice: times.commitNotice = now
         case .waiters: times.waiters = now
-        case .transfer: times.transfer = now
+        case .transfer: times.handover = now
         }
         // Promises depend on clocks alone, and only the safety of leases depends on them.
         times.promiseEnds = .origin
@@ -76,7 +76,7 @@ extension RaftEngine {
         case .probe: role == .leader && progress.contains { $0.isProbing || $0.mode == .snapshot }
         case .commitNotice: role == .leader && times.commitNotice != .distantFuture
         case .waiters: times.waiters != .distantFuture
-        case .transfer: times.transfer != .distantFuture
+        case .transfer: times.handover != .distantFuture
         }
     }
 }

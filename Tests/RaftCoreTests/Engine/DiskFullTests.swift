@@ -189,11 +189,11 @@ struct DiskFullTests {
         var (leader, _) = try fullLeader([3])
         #expect(leader.receive(leader.matched(3, by: 2), from: 2).timeoutNows.isEmpty)
         leader.deadline()
-        #expect(leader.beat(2).timeoutNows.isEmpty && leader.engine.transfer == nil)
+        #expect(leader.beat(2).timeoutNows.isEmpty && leader.engine.handover == nil)
         leader.beat(3)
         leader.receive(leader.matched(3, by: 3), from: 3)
-        for _ in 0..<5 where leader.engine.transfer == nil { leader.deadline() }
-        #expect(leader.engine.transfer?.target.id == 2, "now the others can commit without it")
+        for _ in 0..<5 where leader.engine.handover == nil { leader.deadline() }
+        #expect(leader.engine.handover?.target.id == 2, "now the others can commit without it")
     }
 
     @Test("Leadership is never transferred to a node with a full disk, even on request (D4)")
@@ -218,13 +218,13 @@ struct DiskFullTests {
         leader.persist()
         // Both peers have the same entries, so the leader chooses the one with the lower id.
         leader.transfer(to: givesUp ? nil : 2, givesUp: givesUp)
-        #expect(leader.engine.transfer?.target.id == 2)
+        #expect(leader.engine.handover?.target.id == 2)
         let effects = leader.full(2, at: 2) + leader.receive(leader.matched(3, by: 3), from: 3)
         #expect(effects.successors == (givesUp ? [3] : []))
         #expect(
             effects.outcomes
                 == (givesUp ? [] : [.failed("the disk of node 2 is full: it could take no entries")]))
-        #expect(leader.engine.role == .leader && (leader.engine.transfer != nil) == givesUp)
+        #expect(leader.engine.role == .leader && (leader.engine.handover != nil) == givesUp)
     }
 
     @Test("A peer with a full disk is probed rarely, and gets all entries as soon as it has room (D4, P5)")

@@ -82,7 +82,7 @@ struct HaltedMachineTests {
             beat(&leader, 2, isHalted: true)
             beat(&leader, 3, isHalted: false)
         }
-        #expect(leader.engine.role == .leader && leader.engine.transfer == nil)
+        #expect(leader.engine.role == .leader && leader.engine.handover == nil)
         guard leader.engine.role == .leader else { return }
         leader.receive(leader.matched(2, by: 3), from: 3)
         var successors: [NodeID] = []
@@ -94,7 +94,7 @@ struct HaltedMachineTests {
     func stays() throws {
         var leader = try leader()
         for peer: UInt64 in [2, 3] { beat(&leader, peer, isHalted: true) }
-        #expect(leader.step(.machineHalted(Self.halt)).successors.isEmpty && leader.engine.transfer == nil)
+        #expect(leader.step(.machineHalted(Self.halt)).successors.isEmpty && leader.engine.handover == nil)
         let (_, refusal, effects) = leader.propose([[2]])
         #expect(refusal == .halted && effects.writes.isEmpty)
         #expect(!leader.change(.add(4, addresses: ["memory:4"], as: .learner)).writes.isEmpty)

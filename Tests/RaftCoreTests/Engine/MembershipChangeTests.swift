@@ -116,7 +116,7 @@ struct MembershipChangeTests {
         leader.receive(
             .heartbeatReply(
                 HeartbeatReply(term: 3, stream: 0, round: 9, hasMatch: false, accepted: 0, matched: 0)), from: 3)
-        #expect(leader.engine.role == .follower && leader.engine.transfer == nil && !leader.engine.mayCampaign)
+        #expect(leader.engine.role == .follower && leader.engine.handover == nil && !leader.engine.mayCampaign)
     }
 
     @Test("A removed leader repeats messages that may have been lost, and steps down even without a successor (M4, T1)")

@@ -52,7 +52,7 @@ struct SuccessionTests {
             leader.settle([2])
             leader.lead(seconds: seconds, hearing: [Self.low, Fitness()])
             leader.transfer()
-            #expect(leader.engine.transfer?.target.id == expected)
+            #expect(leader.engine.handover?.target.id == expected)
         }
     }
 

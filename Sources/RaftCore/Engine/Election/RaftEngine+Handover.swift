@@ -1,7 +1,7 @@
 package import RaftMembership
 
 /// A leadership transfer that has not ended (D§3.10).
-package struct PendingTransfer: Hashable, Sendable {
+package struct PendingHandover: Hashable, Sendable {
     /// The call that asked for the transfer; nil if the leader started it itself (rules M4, D4).
     let id: CallID?
     package let target: Member
@@ -16,7 +16,7 @@ package struct PendingTransfer: Hashable, Sendable {
 
 // Leadership transfer (D§3.10, rules T1, T2).
 extension RaftEngine {
-    mutating func transfer(
+    mutating func requestHandover(
         _ id: CallID, to target: NodeID?, givesUp: Bool
     ) {
         guard role == .leader else {
@@ -28,7 +28,7 @@ extension RaftEngine {
             effects.append(.callEnded(id, .transferred(to: member)))
             return
         }
-        if let reason = transferObstacle(to: target) {
+        if let reason = handoverObstacle(to: target) {
             effects.append(.callEnded(id, .failed(reason)))
             return
         }
@@ -37,11 +37,11 @@ extension RaftEngine {
             if givesUp { becomeFollower(of: nil) }
             return
         }
-        begin(PendingTransfer(id: id, target: peers[slot].member, givesUp: givesUp))
+        begin(PendingHandover(id: id, target: peers[slot].member, givesUp: givesUp))
     }
 
-    private func transferObstacle(to target: NodeID?) -> String? {
-        if let transfer { return "leadership is being handed to node \(transfer.target.id) already" }
+    private func handoverObstacle(to target: NodeID?) -> String? {
+        if let handover { return "leadership is being handed to node \(handover.target.id) already" }
         guard let target else { return nil }
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
         switch membership.kind(of: target) {
@@ -54,41 +54,41 @@ extension RaftEngine {
     }
 
     /// Transfers leadership because the committed configuration has this leader as a learner or not at all (rule M4).
-    mutating func handOver() {
-        guard transfer == nil else { return }
+    mutating func handOverFromOutside() {
+        guard handover == nil else { return }
         guard let slot = bestSuccessor() else {
             becomeFollower(of: nil)
             return
         }
-        begin(PendingTransfer(id: nil, target: peers[slot].member, givesUp: true))
+        begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: true))
     }
 
-    mutating func begin(_ transfer: PendingTransfer, because reason: String? = nil) {
-        self.transfer = transfer
-        times.transfer = now + 4 * options.electionTimeout.upperBound
-        effects.append(.trace(.transferStarted(transfer.target, reason: reason)))
-        advanceTransfer()
+    mutating func begin(_ handover: PendingHandover, because reason: String? = nil) {
+        self.handover = handover
+        times.handover = now + 4 * options.electionTimeout.upperBound
+        effects.append(.trace(.transferStarted(handover.target, reason: reason)))
+        advanceHandover()
     }
 
     /// Refuses new proposals once all entries were sent to the target, and tells it to take over once it has
     /// acknowledged them (rule T1).
-    mutating func advanceTransfer() {
-        guard let pending = transfer, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
+    mutating func advanceHandover() {
+        guard let pending = handover, !pending.isSent, let slot = peerSlot(of: pending.target) else { return }
         if let obstacle = obstacleToServing(slot) { return replaceSuccessor(pending, because: obstacle) }
         if !pending.blocksProposals {
             guard peers[slot].mode == .replicate, peers[slot].nextIndex > log.last.index else { return }
-            transfer?.blocksProposals = true
+            handover?.blocksProposals = true
             // Proposals are refused for a short time only: a node that cannot take over within an election timeout will
             // not do so later.
-            times.transfer = now + options.electionTimeout.upperBound
+            times.handover = now + options.electionTimeout.upperBound
         }
         guard hasWholeLog(slot) else { return }
-        transfer?.isSent = true
+        handover?.isSent = true
         endLease()
         sendTimeoutNow(for: pending)
     }
 
-    private mutating func sendTimeoutNow(for pending: PendingTransfer) {
+    private mutating func sendTimeoutNow(for pending: PendingHandover) {
         // A node that shuts down expresses no wish about who leads after its return.
         let isChosen = pending.id != nil && !times.succession.own.isStopping
         send(.timeoutNow(TimeoutNow(term: term, last: log.last, isChosen: isChosen)), to: pending.target)
@@ -98,15 +98,15 @@ extension RaftEngine {
 
     /// Chooses another target, because the current one could not serve clients (rules C11, D4). The deadline of the
     /// transfer stays the same.
-    private mutating func replaceSuccessor(_ pending: PendingTransfer, because obstacle: String) {
+    private mutating func replaceSuccessor(_ pending: PendingHandover, because obstacle: String) {
         if pending.givesUp, let slot = bestSuccessor() {
-            let next = PendingTransfer(id: pending.id, target: peers[slot].member, givesUp: true)
-            transfer = next
+            let next = PendingHandover(id: pending.id, target: peers[slot].member, givesUp: true)
+            handover = next
             effects.append(.trace(.transferStarted(next.target)))
-            advanceTransfer()
+            advanceHandover()
             return
         }
-        endTransfer(pending, .failed(obstacle))
+        endHandover(pending, .failed(obstacle))
         // Step down if a caller asked for it, or if this node is not a voter. A leader that cannot serve clients itself
         // keeps leading, because no other node could do more.
         if pending.givesUp, pending.id != nil || !isVoter { becomeFollower(of: nil) }
@@ -115,13 +115,13 @@ extension RaftEngine {
     /// Sends TimeoutNow again, because the first one may be lost. A configuration that was appended since must reach
     /// the target first (rule T1).
     mutating func repeatTimeoutNow() {
-        guard let transfer, transfer.isSent, let slot = peerSlot(of: transfer.target), hasWholeLog(slot) else { return }
-        sendTimeoutNow(for: transfer)
+        guard let handover, handover.isSent, let slot = peerSlot(of: handover.target), hasWholeLog(slot) else { return }
+        sendTimeoutNow(for: handover)
     }
 
-    mutating func transferDeadlineReached() {
-        times.transfer = .distantFuture
-        guard let pending = transfer else { return }
+    mutating func handoverDeadlineReached() {
+        times.handover = .distantFuture
+        guard let pending = handover else { return }
         let name = "node \(pending.target.id)"
         let reason: String
         if role != .leader {
@@ -131,25 +131,25 @@ extension RaftEngine {
         } else {
             reason = "\(name) could not be caught up in time: this node \(pending.givesUp ? "gives up" : "leads on")"
         }
-        endTransfer(pending, .failed(reason))
+        endHandover(pending, .failed(reason))
         if pending.givesUp, role == .leader { becomeFollower(of: nil) }
     }
 
     /// Ends the transfer when a new leader is known.
     mutating func noteSuccessor(_ successor: Member) {
-        guard let transfer else { return }
-        endTransfer(
-            transfer,
-            successor == transfer.target
+        guard let handover else { return }
+        endHandover(
+            handover,
+            successor == handover.target
                 ? .transferred(to: successor)
                 : .failed(
                     successor == member
                         ? "this node was elected again" : "node \(successor.id) was elected instead"))
     }
 
-    mutating func endTransfer(_ pending: PendingTransfer, _ outcome: CallOutcome) {
-        transfer = nil
-        times.transfer = .distantFuture
+    mutating func endHandover(_ pending: PendingHandover, _ outcome: CallOutcome) {
+        handover = nil
+        times.handover = .distantFuture
         effects.append(.trace(.transferEnded(outcome)))
         if let id = pending.id { effects.append(.callEnded(id, outcome)) }
     }

@@ -57,11 +57,11 @@ extension RaftEngine {
         endChange(
             .rejected(.notLeader(nil)),
             orUnknown: "leadership was lost before the change was complete: the next leader finishes what is appended")
-        if let transfer, !transfer.isSent {
-            endTransfer(transfer, .failed("this node lost leadership before it could hand it over"))
-        } else if let transfer, transfer.id == nil {
+        if let handover, !handover.isSent {
+            endHandover(handover, .failed("this node lost leadership before it could hand it over"))
+        } else if let handover, handover.id == nil {
             // This node is outside the configuration, so no leader will contact it (rule M4).
-            endTransfer(transfer, .transferred(to: transfer.target))
+            endHandover(handover, .transferred(to: handover.target))
         }
         leadership = Leadership()
         times.heartbeat = .distantFuture

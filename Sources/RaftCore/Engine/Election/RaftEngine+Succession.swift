@@ -95,12 +95,12 @@ extension RaftEngine {
             isForDisk
             ? "a write to disk takes \(own.writeTime / 1_000_000) ms here and \(other.writeTime / 1_000_000) ms there"
             : "its raft.electionPriority is \(other.priority), and that of this node is \(own.priority)"
-        begin(PendingTransfer(id: nil, target: peers[slot].member, givesUp: false), because: reason)
+        begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: false), because: reason)
     }
 
     /// Returns whether a handover would interrupt nothing more important.
     private func mayHandOver(isForDisk: Bool) -> Bool {
-        guard transfer == nil, change == nil, configurations.count == 1, !times.succession.own.isStopping else {
+        guard handover == nil, change == nil, configurations.count == 1, !times.succession.own.isStopping else {
             return false
         }
         // The next leader would send its own snapshot from the beginning.

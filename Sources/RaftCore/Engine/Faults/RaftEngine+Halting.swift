@@ -37,7 +37,7 @@ extension RaftEngine {
     /// other for ever. It must also have all committed entries. This node leads until then, because elections would
     /// interrupt the snapshot that the successor may be receiving.
     mutating func handOverToServe() {
-        guard role == .leader, !canServe, transfer == nil else { return }
+        guard role == .leader, !canServe, handover == nil else { return }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasRoomToLead(slot)
@@ -45,6 +45,6 @@ extension RaftEngine {
         guard halt != nil || canOthersCommit, let slot = bestSuccessor(), peers[slot].isHalted == false,
             peers[slot].matchIndex >= commitIndex
         else { return }
-        begin(PendingTransfer(id: nil, target: peers[slot].member, givesUp: true))
+        begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: true))
     }
 }

@@ -48,7 +48,7 @@ extension RaftEngine {
     /// in the configuration. Each step can be continued from the configuration alone, so any leader can finish it.
     /// Returns true if a step was appended.
     mutating func takeInReturned() -> Bool {
-        guard transfer == nil else { return false }
+        guard handover == nil else { return false }
         for peer in incarnations where isReturned(peer) {
             guard let slot = progress.firstIndex(where: { $0.member.id == peer.id && $0.departure == nil }),
                 let heard = peers[slot].times.lastHeard,

@@ -70,7 +70,7 @@ extension RaftEngine {
         let ready = membership.members.filter { record in
             record.promoteWhenCaughtUp && !membership.isVoter(record.member.id) && hasCaughtUp(record.member)
         }
-        guard !ready.isEmpty, transfer == nil else { return }
+        guard !ready.isEmpty, handover == nil else { return }
         do {
             let next = try promoting(ready.map(\.member.id))
             if let next { append(next) }

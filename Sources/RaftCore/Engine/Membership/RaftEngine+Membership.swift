@@ -18,8 +18,8 @@ extension RaftEngine {
                 .callEnded(id, .failed("another change of membership is under way: try again when it is done")))
             return
         }
-        if let transfer {
-            effects.append(.callEnded(id, .rejected(.transferring(transfer.target))))
+        if let handover {
+            effects.append(.callEnded(id, .rejected(.transferring(handover.target))))
             return
         }
         if let refusal = request.refusal(inEffect: effective.id) {
@@ -155,7 +155,7 @@ extension RaftEngine {
             if change != nil || configurations.count > 1 { return }
         }
         if !isVoter {
-            handOver()
+            handOverFromOutside()
         } else if !takeInReturned() {
             promoteCaughtUp()
             raiseVersions()

@@ -6,7 +6,7 @@ extension RaftEngine {
     /// The version of the machine that commands may need now (rule C9). Every later leader uses it too, because a
     /// command can be forwarded.
     package var settledVersion: Int {
-        if role == .leader, transfer == nil { return membership.machineVersion }
+        if role == .leader, handover == nil { return membership.machineVersion }
         // The first configuration of a cluster is in every log, also before a node knows that it is committed.
         let settled = committed.membership.isEmpty ? configurations.first { !$0.membership.isEmpty } : committed
         return settled?.membership.machineVersion ?? 1
@@ -48,7 +48,7 @@ extension RaftEngine {
 
     /// Raises the versions in use to the highest that every member knows. The configuration changes in nothing else.
     mutating func raiseVersions() {
-        guard !options.holdsVersion, configurations.count == 1, transfer == nil, !hasDepartures else { return }
+        guard !options.holdsVersion, configurations.count == 1, handover == nil, !hasDepartures else { return }
         var next = membership
         next.versions = commonVersions
         if next.versions != membership.versions { append(next) }

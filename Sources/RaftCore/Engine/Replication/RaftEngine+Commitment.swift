@@ -74,7 +74,7 @@ extension RaftEngine {
         guard let slot = peerSlot(of: peer) else { return }
         replicate(to: slot)
         if !isVoter { replicateToWitnesses() }
-        if transfer != nil { advanceTransfer() }
+        if handover != nil { advanceHandover() }
     }
 
     /// Marks a peer that acknowledged entries of this term as durable and does not have them. It was reset to an

@@ -41,7 +41,7 @@ extension RaftEngine {
 
     /// Whether this node's own commands go to another leader: it does not lead, or it hands over its leadership.
     var forwardsCommands: Bool {
-        guard role != .leader else { return transfer?.blocksProposals == true && !hasFailed && appliesSoon }
+        guard role != .leader else { return handover?.blocksProposals == true && !hasFailed && appliesSoon }
         guard case .notLeader = rejection else { return false }
         return !hasFailed && appliesSoon
     }

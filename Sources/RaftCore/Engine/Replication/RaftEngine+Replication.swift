@@ -36,7 +36,7 @@ extension RaftEngine {
     /// Returns how many of `commands` this leader accepts now, their size, and the reason to refuse the others.
     func admission(of commands: [some ProposedEntry]) -> (count: Int, bytes: Int, refusal: Rejection?) {
         if let why = ensureLeading() { return (0, 0, why) }
-        if let transfer, transfer.blocksProposals { return (0, 0, .transferring(transfer.target)) }
+        if let handover, handover.blocksProposals { return (0, 0, .transferring(handover.target)) }
         if halt != nil { return (0, 0, .halted) }
         if let full = disksWithoutRoom { return (0, 0, .diskFull(full)) }
         // Accept as many commands as fit under the limit of uncommitted bytes. If nothing is uncommitted, one command
