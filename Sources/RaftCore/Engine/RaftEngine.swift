@@ -74,15 +74,12 @@ package struct RaftEngine: Hashable, Sendable {
     /// The entry before which this node's machine has halted, and the reason; nil while it works (rule C11).
     package internal(set) var halt: RaftStatus.Halt?
 
-    // Followers.
-    /// The last index up to which the log is known to match the log of this term's leader (rule C2).
-    var verified = LogIndex.zero
     /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
     package internal(set) var damage: DamagedTail?
     /// A vote that was granted and whose write is pending (rule V1).
     var owedVote: OwedVote?
-    var owedAppendReply: OwedReply?
-    var owedHeartbeatReply: OwedReply?
+    /// The part of the log that matches the log of the leader, and the replies that wait for the disk.
+    var following = Following()
     /// The reads that wait for an answer from the leader (rule R7).
     var followerReads = FollowerReads()
 

@@ -71,10 +71,10 @@ extension RaftEngine {
         hasher.combine(hasFailed)
         hasher.combine(copy == .positions)
         hasher.combine(copy != nil)
-        hasher.combine(verified.rawValue)
+        hasher.combine(following.verified.rawValue)
         hasher.combine(owedVote?.term.rawValue ?? 0)
         hasher.combine(owedVote?.round ?? 0)
-        for owed in [owedAppendReply, owedHeartbeatReply] {
+        for owed in [following.appendReply, following.heartbeatReply] {
             hasher.combine(owed != nil)
             guard let owed else { continue }
             hasher.combine(UInt64(owed.stream))

@@ -29,7 +29,7 @@ extension RaftEngine {
             try require(appliedIndex <= applySubmitted, "only entries that were submitted for it are applied (D6)")
             try require(log.base.index <= newestSnapshot, "purged entries are in the snapshot (S1)")
             try require(log.last.term <= term, "no entry is of a later term")
-            try require(verified <= log.last.index, "verified entries are in the log")
+            try require(following.verified <= log.last.index, "verified entries are in the log")
             try require(configurations.count >= 1, "there is a committed configuration, or none")
             try require(
                 zip(configurations, configurations.dropFirst()).allSatisfy { $0.id.index < $1.id.index },

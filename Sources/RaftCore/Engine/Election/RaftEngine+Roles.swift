@@ -25,10 +25,8 @@ extension RaftEngine {
 
     /// Resets the state that belongs to one term.
     mutating func enteredTerm() {
-        verified = commitIndex
+        following = Following(verified: commitIndex)
         owedVote = nil
-        owedAppendReply = nil
-        owedHeartbeatReply = nil
         times.lastLeaderContact = nil
     }
 

@@ -9,8 +9,7 @@ extension RaftEngine {
         guard isDoubted else { return }
         becomeFollower(of: nil)
         owedVote = nil
-        owedAppendReply = nil
-        owedHeartbeatReply = nil
+        following = Following(verified: following.verified)
     }
 
     /// Whether a refusal by `peer` can show that this node has lost data (rule M10): `peer` is a member, and this node

@@ -1,11 +1,40 @@
 import RaftMembership
 
-/// A reply to the leader that waits for the disk.
-struct OwedReply: Hashable, Sendable {
-    var stream: UInt32
-    /// The sequence number of the last AppendEntries request, or the round of the last heartbeat.
-    var number: UInt64
-    var hasMatch = true
+/// The state of a follower in one term.
+struct Following: Hashable, Sendable {
+    /// A reply to the leader that waits for the disk.
+    struct Reply: Hashable, Sendable {
+        var stream: UInt32
+        /// The sequence number of the last AppendEntries request, or the round of the last heartbeat.
+        var number: UInt64
+        var hasMatch = true
+    }
+
+    /// The last index up to which the log is known to match the log of this term's leader (rule C2).
+    private(set) var verified: LogIndex
+    private(set) var appendReply: Reply?
+    private(set) var heartbeatReply: Reply?
+
+    init(verified: LogIndex = .zero) { self.verified = verified }
+
+    mutating func verify(through index: LogIndex) { verified = max(verified, index) }
+
+    mutating func truncate(after index: LogIndex) { verified = min(verified, index) }
+
+    /// Records that a snapshot has replaced the log, and with it the entries that were to be acknowledged.
+    mutating func reset(to index: LogIndex) { (verified, appendReply) = (index, nil) }
+
+    mutating func oweReply(to request: AppendEntries) {
+        appendReply = Reply(stream: request.stream, number: request.sequence)
+    }
+
+    mutating func oweReply(to heartbeat: Heartbeat, hasMatch: Bool) {
+        heartbeatReply = Reply(stream: heartbeat.stream, number: heartbeat.round, hasMatch: hasMatch)
+    }
+
+    mutating func settleAppendReply() { appendReply = nil }
+
+    mutating func settleHeartbeatReply() { heartbeatReply = nil }
 }
 
 // A follower checks the entries of its leader, appends them, and replies when they are on disk (§5.3).
@@ -35,18 +64,18 @@ extension RaftEngine {
         let entries = admitted(request.entries)
         guard take(entries) else { return }
         let proven = max(request.previous.index, entries.isEmpty ? .zero : entries.lastIndex)
-        verified = max(verified, proven)
+        following.verify(through: proven)
         commit(upTo: min(request.leaderCommit, proven))
-        owedAppendReply = OwedReply(stream: request.stream, number: request.sequence)
+        following.oweReply(to: request)
         // Entries that are already on disk are acknowledged at once, the others when they are written (rule L10).
-        if matchedIndex == verified || isStuck { sendOwedReplies() }
+        if matchedIndex == following.verified || isStuck { sendOwedReplies() }
     }
 
     mutating func receive(_ heartbeat: Heartbeat, from sender: Member) {
         guard acknowledgeLeader(sender, term: heartbeat.term) else {
             if !hasFailed {
                 replyToHeartbeat(
-                    from: sender, OwedReply(stream: 0, number: heartbeat.round, hasMatch: false))
+                    from: sender, Following.Reply(stream: 0, number: heartbeat.round, hasMatch: false))
             }
             return
         }
@@ -62,10 +91,10 @@ extension RaftEngine {
         // Checked like any other request (rule L3).
         let hasMatch = matches(heartbeat.previous)
         if hasMatch {
-            verified = max(verified, heartbeat.previous.index)
+            following.verify(through: heartbeat.previous.index)
             commit(upTo: min(heartbeat.leaderCommit, heartbeat.previous.index))
         }
-        owedHeartbeatReply = OwedReply(stream: heartbeat.stream, number: heartbeat.round, hasMatch: hasMatch)
+        following.oweReply(to: heartbeat, hasMatch: hasMatch)
         // The reply waits until a new term is durable, but never for entries (rule L10).
         if !log.isHardStatePending { sendOwedHeartbeatReply() }
     }
@@ -162,7 +191,7 @@ extension RaftEngine {
     private mutating func truncate(after index: LogIndex) {
         effects.append(.trace(.truncated(after: index, lost: log.last.index - index)))
         log.truncate(after: index)
-        verified = min(verified, index)
+        following.truncate(after: index)
         effects.append(.abandon(after: index))
         // A configuration ends when its entry is removed (rule M2).
         if effective.id.index > index {
@@ -178,30 +207,31 @@ extension RaftEngine {
     var isTermPending: Bool { log.isHardStatePending }
 
     /// The last index up to which the log matches the leader's and is durable on this node (rule L10).
-    private var matchedIndex: LogIndex { min(verified, log.flushed) }
+    private var matchedIndex: LogIndex { min(following.verified, log.flushed) }
 
     /// Sends the replies that waited for the disk.
     mutating func sendOwedReplies() {
         guard !isTermPending else { return }
         sendOwedHeartbeatReply()
-        guard let owed = owedAppendReply, let leader, role == .follower else { return }
+        guard let owed = following.appendReply, let leader, role == .follower else { return }
         let durable = matchedIndex
-        if durable == verified || isStuck { owedAppendReply = nil }
+        if durable == following.verified || isStuck { following.settleAppendReply() }
         reply(to: leader, stream: owed.stream, sequence: owed.number, .matched(durable))
     }
 
     private mutating func sendOwedHeartbeatReply() {
-        guard let owed = owedHeartbeatReply, let leader, role == .follower else { return }
-        owedHeartbeatReply = nil
+        guard let owed = following.heartbeatReply, let leader, role == .follower else { return }
+        following.settleHeartbeatReply()
         replyToHeartbeat(from: leader, owed)
     }
 
-    private mutating func replyToHeartbeat(from sender: Member, _ owed: OwedReply) {
+    private mutating func replyToHeartbeat(from sender: Member, _ owed: Following.Reply) {
         send(
             .heartbeatReply(
                 HeartbeatReply(
-                    term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch, accepted: verified,
-                    matched: min(verified, log.flushed), promise: owed.hasMatch ? promise : 0,
+                    term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch,
+                    accepted: following.verified,
+                    matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
                     lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own)),
             to: sender)
     }

@@ -48,7 +48,7 @@ extension RaftEngine {
         if snapshot.last.index <= commitIndex { return true }
         guard log.terms.term(at: snapshot.last.index) == snapshot.last.term else { return false }
         // A snapshot contains only committed entries, and equal positions mean equal logs (§5.3).
-        verified = max(verified, snapshot.last.index)
+        following.verify(through: snapshot.last.index)
         commit(upTo: snapshot.last.index)
         return true
     }
@@ -118,8 +118,7 @@ extension RaftEngine {
         // Calls that wait for entries covered by the snapshot will not learn their outcome (rule W2).
         effects.append(.abandon(after: .zero))
         log.reset(to: snapshot.last)
-        verified = snapshot.last.index
-        owedAppendReply = nil
+        following.reset(to: snapshot.last.index)
         snapshots.newest = snapshot
         snapshots.isDamaged = false
         copy = snapshot.copy
