@@ -76,17 +76,13 @@ package struct RaftEngine: Hashable, Sendable {
 
     /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
     package internal(set) var damage: DamagedTail?
-    /// A vote that was granted and whose write is pending (rule V1).
-    var owedVote: OwedVote?
     /// The part of the log that matches the log of the leader, and the replies that wait for the disk.
     var following = Following()
     /// The reads that wait for an answer from the leader (rule R7).
     var followerReads = FollowerReads()
 
-    // Candidates and leaders.
-    /// The number of the current campaign. Replies to an earlier campaign are ignored (rule V5).
-    package internal(set) var campaign: UInt64 = 0
-    var candidacy: Candidacy?
+    /// The campaign of this node, and the vote that it owes to another.
+    package internal(set) var election = Election()
     package internal(set) var leadership = Leadership()
     /// The pending leadership transfer. It is kept after the leadership ends, until its outcome is known.
     package internal(set) var handover: PendingHandover?

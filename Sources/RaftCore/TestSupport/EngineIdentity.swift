@@ -37,7 +37,7 @@ extension RaftEngine {
         feedMembership(&hasher)
         feedSnapshots(&hasher)
         let isCampaigning = role == .preCandidate || role == .candidate
-        let votes = candidacy?.votes ?? []
+        let votes = election.votes
         let slots = membership.members.indices.map { slot in
             var hasher = StableHasher(seed: 1)
             if isCampaigning { hasher.combine(slot < votes.count && votes[slot]) }
@@ -46,7 +46,7 @@ extension RaftEngine {
             return hasher.value
         }
         return EngineIdentity(
-            content: hasher.value, names: [hard.votedFor, leader, owedVote?.candidate], slots: slots)
+            content: hasher.value, names: [hard.votedFor, leader, election.owedVote?.candidate], slots: slots)
     }
 
     private func feedState(_ hasher: inout StableHasher) {
@@ -72,8 +72,8 @@ extension RaftEngine {
         hasher.combine(copy == .positions)
         hasher.combine(copy != nil)
         hasher.combine(following.verified.rawValue)
-        hasher.combine(owedVote?.term.rawValue ?? 0)
-        hasher.combine(owedVote?.round ?? 0)
+        hasher.combine(election.owedVote?.term.rawValue ?? 0)
+        hasher.combine(election.owedVote?.round ?? 0)
         for owed in [following.appendReply, following.heartbeatReply] {
             hasher.combine(owed != nil)
             guard let owed else { continue }
@@ -81,7 +81,7 @@ extension RaftEngine {
             hasher.combine(owed.number)
             hasher.combine(owed.hasMatch)
         }
-        hasher.combine(campaign)
+        hasher.combine(election.campaign)
         hasher.combine(times.commitNotice == .distantFuture ? 0 : times.noticedCommit.rawValue + 1)
         hasher.combine(times.waiters != .distantFuture)
         hasher.combine(times.lastLeaderContact != nil)
@@ -91,7 +91,7 @@ extension RaftEngine {
         hasher.combine(lastNamed.index.rawValue)
         hasher.combine(lastNamed.term.rawValue)
         hasher.combine(removedBy?.index.rawValue ?? 0)
-        if role == .candidate { hasher.combine(candidacy?.transferredFrom.rawValue ?? 0) }
+        if role == .candidate { hasher.combine(election.transferredFrom.rawValue) }
         hasher.combine(change != nil)
         if let change {
             hasher.combine(change.hasAppended)

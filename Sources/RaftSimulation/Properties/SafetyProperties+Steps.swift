@@ -64,8 +64,8 @@ extension SafetyProperties {
     /// often as others (rule V16).
     private func checkPriority(_ engine: RaftEngine, since seen: Observation, on node: SimulatedNode) {
         if engine.leader != nil { node.campaigns = 0 }
-        guard engine.campaign != seen.campaign else { return }
-        node.seen.campaign = engine.campaign
+        guard engine.election.campaign != seen.campaign else { return }
+        node.seen.campaign = engine.election.campaign
         guard engine.role == .preCandidate else { return }
         node.campaigns += 1
         let wait = engine.nextDeadline - node.clock.time(at: world.now)

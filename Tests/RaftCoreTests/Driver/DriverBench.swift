@@ -98,7 +98,7 @@ final class DriverBench {
             receive(
                 .voteReply(
                     VoteReply(
-                        term: engine.term, askedTerm: term, round: engine.campaign, isPreVote: isPreVote,
+                        term: engine.term, askedTerm: term, round: engine.election.campaign, isPreVote: isPreVote,
                         isGranted: true)))
             settle()
         }

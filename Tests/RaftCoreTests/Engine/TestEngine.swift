@@ -202,7 +202,7 @@ struct TestEngine {
         VoteReply(term: term, askedTerm: term, round: round ?? currentRound, isPreVote: false, isGranted: true)
     }
 
-    var currentRound: UInt64 { engine.campaign }
+    var currentRound: UInt64 { engine.election.campaign }
 
     /// Returns an append request of the leader of `term`.
     func append(

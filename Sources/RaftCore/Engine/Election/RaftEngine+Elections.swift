@@ -1,18 +1,42 @@
 import RaftMembership
 
-/// The state that only a candidate has, during a pre-vote or an election.
-struct Candidacy: Hashable, Sendable {
-    /// The votes received, by slot of the configuration.
-    var votes: [Bool]
-    /// The term of the leader that transferred leadership to this candidate; zero if none did (rule T2).
-    var transferredFrom: Term
-}
+/// The votes that this node collects in a pre-vote or an election, and the vote that it owes to a candidate.
+package struct Election: Hashable, Sendable {
+    /// A vote that was granted in memory. The candidate gets it once it is durable (rule V1).
+    struct OwedVote: Hashable, Sendable {
+        var candidate: Member
+        var term: Term
+        var round: UInt64
+    }
 
-/// A vote that was granted in memory. The candidate gets it once it is durable (rule V1).
-struct OwedVote: Hashable, Sendable {
-    var candidate: Member
-    var term: Term
-    var round: UInt64
+    /// The number of the last campaign. Replies to an earlier campaign are ignored (rule V5).
+    package private(set) var campaign: UInt64 = 0
+    /// The votes received, by slot of the configuration; empty if no campaign is running.
+    private(set) var votes: [Bool] = []
+    /// The term of the leader that handed leadership to this candidate; zero if none did (rule T2).
+    private(set) var transferredFrom = Term.zero
+    private(set) var owedVote: OwedVote?
+
+    mutating func beginCampaign(among members: Int, transferredFrom: Term) {
+        campaign += 1
+        votes = [Bool](repeating: false, count: members)
+        self.transferredFrom = transferredFrom
+    }
+
+    /// Forgets the votes. A former leader's request must not count again in later elections.
+    mutating func endCampaign() { (votes, transferredFrom) = ([], .zero) }
+
+    mutating func countVote(of slot: Int) { if slot < votes.count { votes[slot] = true } }
+
+    func isWon(by quorum: Quorum) -> Bool { quorum.isSatisfied { $0 < votes.count && votes[$0] } }
+
+    mutating func oweVote(to candidate: Member, for request: VoteRequest) {
+        owedVote = OwedVote(candidate: candidate, term: request.term, round: request.round)
+    }
+
+    /// Removes and returns the vote that is owed.
+    @discardableResult
+    mutating func takeOwedVote() -> OwedVote? { owedVote.take() }
 }
 
 // Leader election (§5.2, §5.4.1), with a pre-vote (D§9.6).
@@ -101,15 +125,13 @@ extension RaftEngine {
     }
 
     private mutating func beginCampaign(transferredFrom: Term) {
-        campaign += 1
         if times.campaigns.count == 64 { times.campaigns.removeFirst() }
         times.campaigns.append(now)
-        candidacy = Candidacy(
-            votes: [Bool](repeating: false, count: membership.members.count), transferredFrom: transferredFrom)
+        election.beginCampaign(among: membership.members.count, transferredFrom: transferredFrom)
     }
 
     private mutating func countOwnVote() {
-        if let slot = ownSlot { candidacy?.votes[slot] = true }
+        if let slot = ownSlot { election.countVote(of: slot) }
     }
 
     private mutating func requestVote(of peer: Member, term: Term, isPreVote: Bool) {
@@ -117,12 +139,12 @@ extension RaftEngine {
         send(
             .voteRequest(
                 VoteRequest(
-                    term: term, round: campaign, isPreVote: isPreVote, last: log.last,
-                    transferredFrom: candidacy?.transferredFrom ?? .zero)), to: peer)
+                    term: term, round: election.campaign, isPreVote: isPreVote, last: log.last,
+                    transferredFrom: election.transferredFrom)), to: peer)
     }
 
     private mutating func countVotes() {
-        guard let votes = candidacy?.votes, quorum.isSatisfied(by: { $0 < votes.count && votes[$0] }) else { return }
+        guard election.isWon(by: quorum) else { return }
         switch role {
         case .preCandidate: startElection()
         case .candidate: if !log.isHardStatePending { becomeLeader() }
@@ -132,8 +154,9 @@ extension RaftEngine {
 
     /// Reports a late answer, also one to an earlier campaign. Without a leader, nothing else measures round trips.
     private mutating func reportIfLate(_ reply: VoteReply, from voter: Member) {
-        guard reply.round <= campaign, campaign - reply.round < times.campaigns.count, isMember(voter) else { return }
-        let time = now - times.campaigns[times.campaigns.count - 1 - Int(campaign - reply.round)]
+        guard reply.round <= election.campaign, election.campaign - reply.round < times.campaigns.count, isMember(voter)
+        else { return }
+        let time = now - times.campaigns[times.campaigns.count - 1 - Int(election.campaign - reply.round)]
         if time > options.longRoundTrip { effects.append(.trace(.voteLate(voter.id, nanoseconds: time))) }
     }
 
@@ -143,11 +166,12 @@ extension RaftEngine {
         // entered yet.
         if reply.term > term { return adoptTerm(reply.term, from: voter) }
         let asked = role == .preCandidate ? term.next : term
-        let isAnswer = reply.isPreVote == (role == .preCandidate) && reply.round == campaign && reply.askedTerm == asked
+        let isAnswer =
+            reply.isPreVote == (role == .preCandidate) && reply.round == election.campaign && reply.askedTerm == asked
         guard role == .preCandidate || role == .candidate, isAnswer, reply.isGranted,
-            let slot = membership.slot(of: voter), let votes = candidacy?.votes, slot < votes.count
+            let slot = membership.slot(of: voter), slot < election.votes.count
         else { return }
-        candidacy?.votes[slot] = true
+        election.countVote(of: slot)
         countVotes()
     }
 
@@ -182,7 +206,7 @@ extension RaftEngine {
         // for itself, so it does not get here.
         change(role: .follower, leader: leader)
         resetElectionDeadline()
-        owedVote = OwedVote(candidate: candidate, term: term, round: request.round)
+        election.oweVote(to: candidate, for: request)
         if !log.isHardStatePending { sendOwedVote() }
     }
 
@@ -210,8 +234,7 @@ extension RaftEngine {
     }
 
     mutating func sendOwedVote() {
-        guard let owed = owedVote else { return }
-        owedVote = nil
+        guard let owed = election.takeOwedVote() else { return }
         // The term may have changed while the vote was being written (rules V1, V5).
         guard owed.term == term, hard.votedFor == owed.candidate else { return }
         send(

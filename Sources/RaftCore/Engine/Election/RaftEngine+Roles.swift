@@ -26,7 +26,7 @@ extension RaftEngine {
     /// Resets the state that belongs to one term.
     mutating func enteredTerm() {
         following = Following(verified: commitIndex)
-        owedVote = nil
+        election.takeOwedVote()
         times.lastLeaderContact = nil
     }
 
@@ -74,8 +74,7 @@ extension RaftEngine {
     mutating func change(role newRole: EngineRole, leader newLeader: Member?) {
         if newRole != role {
             role = newRole
-            // A former leader's request must not count again in later elections.
-            if newRole == .follower || newRole == .leader { candidacy = nil }
+            if newRole == .follower || newRole == .leader { election.endCampaign() }
             effects.append(.trace(.roleChanged(newRole, term)))
         }
         if newLeader != leader {

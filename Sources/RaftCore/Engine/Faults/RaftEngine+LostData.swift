@@ -8,7 +8,7 @@ extension RaftEngine {
         self.isDoubted = isDoubted
         guard isDoubted else { return }
         becomeFollower(of: nil)
-        owedVote = nil
+        election.takeOwedVote()
         following = Following(verified: following.verified)
     }
 

@@ -123,7 +123,7 @@ extension RaftEngine {
     mutating func receive(_ message: Removed, from sender: Member) {
         let named = configurations.last { $0.membership.slot(of: member) != nil }?.id ?? lastNamed
         guard !isRemoved, named > .zero, message.configuration.index > named.index else { return }
-        let isAnswer = message.answers == question || (message.answers == campaign && campaign > 0)
+        let isAnswer = message.answers == question || (message.answers == election.campaign && election.campaign > 0)
         guard isAnswer else {
             // The sender's information may be old, so ask all members (rule N6). An answer that comes too late is
             // repeated at the next campaign.
