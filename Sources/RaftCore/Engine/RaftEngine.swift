@@ -58,12 +58,8 @@ package struct RaftEngine: Hashable, Sendable {
     /// The committed configuration that leaves this node out, as reported by a peer; nil if none was reported (rule
     /// M6).
     var removedBy: LogID?
-    /// The nodes that the transport found at their addresses, with the incarnation found last for each id.
-    var incarnations: [Member] = []
-    /// The versions that this release knows (rules C10, L13).
-    package let knownVersions: Versions
-    /// The versions that connected nodes have reported in their present run.
-    var peerVersions: [NodeID: Versions] = [:]
+    /// The incarnations and versions of the nodes that the transport has found.
+    var knownPeers: KnownPeers
     /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
     package internal(set) var isDoubted = false
     /// The last report about an ignored message, so that it is not repeated (rule N6).
@@ -102,7 +98,7 @@ package struct RaftEngine: Hashable, Sendable {
     ) {
         self.options = options
         self.group = group
-        knownVersions = versions
+        knownPeers = KnownPeers(ownVersions: versions)
         hard = hardState
         log = EngineLog(terms: recovered.terms)
         damage = recovered.damage
@@ -133,6 +129,8 @@ package struct RaftEngine: Hashable, Sendable {
 
     package var member: Member { hard.member }
     package var term: Term { hard.term }
+    /// The versions that this release knows (rules C10, L13).
+    package var knownVersions: Versions { knownPeers.ownVersions }
     /// The configuration in effect: the last one in the log.
     package var membership: Membership { effective.membership }
     package var effective: LoggedMembership { configurations[configurations.count - 1] }
@@ -187,11 +185,9 @@ package struct RaftEngine: Hashable, Sendable {
             times.succession.own.hasSlowDisk = hasSlowDisk
             times.succession.own.isDelayed = isDelayed
         case .connected(let member): connected(member)
-        case .reached(let member, let versions):
-            peerVersions[member.id] = versions
-            recordIncarnation(of: member)
+        case .reached(let member, let versions): reached(member, knowing: versions)
         case .doubted(let isDoubted): doubt(isDoubted)
-        case .disconnected(let id): peerVersions[id] = nil
+        case .disconnected(let id): knownPeers.forgetVersions(of: id)
         case .unreachable(let id, let reason): newcomerUnreachable(id, reason)
         case .futureMessage(let peer, let term, let reason):
             receivedUnreadable(from: peer, in: term, reason: reason)

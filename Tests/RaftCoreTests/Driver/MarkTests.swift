@@ -180,7 +180,7 @@ struct DriverMarkTests {
             bench.driver.disconnected(NodeID(id))
         }
         bench.settle()
-        #expect(bench.driver.directory.clientAddresses.isEmpty && bench.engine.incarnations.isEmpty)
+        #expect(bench.driver.directory.clientAddresses.isEmpty && bench.engine.knownPeers.incarnations.isEmpty)
     }
 
     @Test(

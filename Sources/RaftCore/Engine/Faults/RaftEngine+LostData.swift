@@ -22,17 +22,11 @@ extension RaftEngine {
 
     // MARK: Members that return
 
-    private static let maximumIncarnations = 256
-
-    /// Records the incarnation of a node that the transport found at its address. Followers record it too, because any
-    /// of them may become the leader that must replace the member.
-    mutating func recordIncarnation(of peer: Member) {
+    /// Records a node that the transport found at its address, and begins to replace an earlier incarnation of it.
+    mutating func reached(_ peer: Member, knowing versions: Versions) {
+        knownPeers.recordVersions(versions, of: peer.id)
         guard peer.id != member.id else { return }
-        if let at = incarnations.firstIndex(where: { $0.id == peer.id }) {
-            incarnations[at] = peer
-        } else if incarnations.count < Self.maximumIncarnations {
-            incarnations.append(peer)
-        }
+        knownPeers.recordIncarnation(of: peer)
         if isReturned(peer) { advanceMembership() }
     }
 
@@ -48,7 +42,7 @@ extension RaftEngine {
     /// Returns true if a step was appended.
     mutating func takeInReturned() -> Bool {
         guard handover == nil else { return false }
-        for peer in incarnations where isReturned(peer) {
+        for peer in knownPeers.incarnations where isReturned(peer) {
             guard let slot = progress.firstIndex(where: { $0.member.id == peer.id && $0.departure == nil }),
                 let heard = peers[slot].times.lastHeard,
                 // If the old incarnation still answers, a second process uses a copy of its data.
@@ -73,9 +67,9 @@ extension RaftEngine {
     /// Tells connected nodes that their id had a higher incarnation than theirs. A node that lost both its data and its
     /// mark cannot know that.
     mutating func tellOutdated() {
-        for peer in incarnations where tellIfOutdated(peer) {
+        for peer in knownPeers.incarnations where tellIfOutdated(peer) {
             // The node is told again when it connects again.
-            incarnations.removeAll { $0 == peer }
+            knownPeers.forgetIncarnation(of: peer)
         }
     }
 

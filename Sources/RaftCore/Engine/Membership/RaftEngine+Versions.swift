@@ -1,5 +1,35 @@
 package import RaftMembership
 
+/// The nodes that the transport has found at their addresses. Followers record them too, because any of them may become
+/// the leader that must replace a member or raise the versions.
+struct KnownPeers: Hashable, Sendable {
+    private static let maximumIncarnations = 256
+
+    /// The versions that this release knows, with which those of the peers are compared.
+    let ownVersions: Versions
+    /// The incarnation that was found last for each id.
+    private(set) var incarnations: [Member] = []
+    /// The versions that connected nodes have reported in their present run.
+    private(set) var versions: [NodeID: Versions] = [:]
+
+    init(ownVersions: Versions) { self.ownVersions = ownVersions }
+
+    mutating func recordVersions(_ known: Versions, of id: NodeID) { versions[id] = known }
+
+    mutating func recordIncarnation(of peer: Member) {
+        if let at = incarnations.firstIndex(where: { $0.id == peer.id }) {
+            incarnations[at] = peer
+        } else if incarnations.count < Self.maximumIncarnations {
+            incarnations.append(peer)
+        }
+    }
+
+    /// Forgets the versions of a node that has disconnected, because it may return with another release.
+    mutating func forgetVersions(of id: NodeID) { versions[id] = nil }
+
+    mutating func forgetIncarnation(of peer: Member) { incarnations.removeAll { $0 == peer } }
+}
+
 // The versions that the cluster uses: that of the machine (rule C10), and the feature level of the log (rule L13). Each
 // node reports its own when it connects, so every node knows which members hold the cluster back.
 extension RaftEngine {
@@ -26,10 +56,10 @@ extension RaftEngine {
     }
 
     /// Returns whether this node has found a member in its present run at the member's own address.
-    func hasReached(_ id: NodeID) -> Bool { peerVersions[id] != nil }
+    func hasReached(_ id: NodeID) -> Bool { knownPeers.versions[id] != nil }
 
     /// Returns the versions that a node knows in its present run; nil if it has not reported them.
-    private func versions(of id: NodeID) -> Versions? { id == member.id ? knownVersions : peerVersions[id] }
+    private func versions(of id: NodeID) -> Versions? { id == member.id ? knownVersions : knownPeers.versions[id] }
 
     /// Returns the reason why a node that knows only these versions cannot be added; nil if it can.
     func obstacle(toAdding id: NodeID, with known: Versions, isWitness: Bool) -> String? {
