@@ -41,7 +41,7 @@ extension Driver {
         isStopped = true
         let error = RaftError(.stopped, "the node is shutting down")
         if failure == nil { failure = error }
-        engine.hasFailed = true
+        engine.health.fail()
         engine.failReads(.fenced)
         // `endCalls` ends all pending calls below.
         engine.effects.removeAll()

@@ -44,7 +44,8 @@ package struct RaftEngine: Hashable, Sendable {
     private(set) var ownSlot: Int?
     /// Whether this node votes in the configuration in effect.
     private(set) var isVoter: Bool
-    package internal(set) var hasFailed = false
+    /// The faults of this node.
+    var health = Health()
     /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
     package internal(set) var copy: LogCopy?
     @Boxed package internal(set) var snapshots: SnapshotState
@@ -62,13 +63,6 @@ package struct RaftEngine: Hashable, Sendable {
     var knownPeers: KnownPeers
     /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
     package internal(set) var isDoubted = false
-    /// The last report about an ignored message, so that it is not repeated (rule N6).
-    var lastIgnored = ""
-
-    /// Whether this node's disk takes entries (rule D4).
-    package internal(set) var room = DiskRoom()
-    /// The entry before which this node's machine has halted, and the reason; nil while it works (rule C11).
-    package internal(set) var halt: RaftStatus.Halt?
 
     /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
     package internal(set) var damage: DamagedTail?
@@ -158,7 +152,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .persisted(let id): persisted(id)
         case .writesRefused(let ids, let reason): writesRefused(ids, reason)
         case .diskProbed(let hasRoom): diskProbed(hasRoom)
-        case .logRoomMeasured(let bytes): room.forLog = bytes
+        case .logRoomMeasured(let bytes): health.room.forLog = bytes
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index): return applied(through: index)
         case .machineHalted(let halt): machineHalted(halt)
@@ -308,7 +302,7 @@ package struct RaftEngine: Hashable, Sendable {
     /// Stops this node for good, because its state or that of its leader cannot be trusted.
     mutating func fail(because reason: String) {
         guard !hasFailed else { return }
-        hasFailed = true
+        health.fail()
         effects.append(.trace(.protocolViolation(reason)))
         failReads(.fenced)
         endChange(.rejected(.fenced), orUnknown: "this node has stopped itself")

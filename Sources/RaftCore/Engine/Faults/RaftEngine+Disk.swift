@@ -1,15 +1,5 @@
 import RaftMembership
 
-/// The state of this node's disk: whether it has room for entries (rule D4).
-package struct DiskRoom: Hashable, Sendable {
-    /// Whether storage refused entries and has not accepted any since.
-    package internal(set) var isFull = false
-    /// The write that tests whether the disk has room again; nil if none is pending.
-    var retried: WriteID?
-    /// The number of bytes that the log may take on this disk; nil if it is unknown.
-    var forLog: UInt64?
-}
-
 // Disks that are full (rule D4) or hang (rule D5).
 //
 // Entries that a full disk refused stay in memory. The leader's window or its limit of uncommitted bytes bounds their
@@ -23,10 +13,8 @@ extension RaftEngine {
         for id in ids {
             log.refused(id)
             times.writes.removeAll { $0.id == id }
-            if room.retried == id { room.retried = nil }
         }
-        if !room.isFull {
-            room.isFull = true
+        if health.room.recordRefusal(of: ids) {
             effects.append(.trace(.diskFilled(reason)))
             shortenLog()
             if role == .leader {
@@ -69,7 +57,8 @@ extension RaftEngine {
             becameRoomy()
             return
         }
-        room.retried = persist(truncateAfter: max(first.previous, log.base.index))
+        let write = persist(truncateAfter: max(first.previous, log.base.index))
+        health.room.retry(with: write)
     }
 
     /// Ends the full state when the write that tests the disk is durable.
@@ -80,7 +69,7 @@ extension RaftEngine {
     }
 
     private mutating func becameRoomy() {
-        room = DiskRoom(forLog: room.forLog)
+        health.room.recover()
         times.disk = .distantFuture
         if role == .leader { times.waiters = .distantFuture }
         effects.append(.trace(.diskHasRoom))

@@ -4,11 +4,8 @@ import RaftMembership
 // before, because that needs no machine. It leads only while no other node could serve clients. The same is true of a
 // node whose disk is full (rule D4).
 extension RaftEngine {
-    /// Whether this node could serve clients as the leader.
-    var canServe: Bool { halt == nil && !room.isFull }
-
     mutating func machineHalted(_ halt: RaftStatus.Halt) {
-        self.halt = halt
+        health.record(halt)
         effects.append(.trace(.machineHalted(halt)))
         // If the machine does not restore an installed snapshot, the node goes on with the log behind it.
         machineReached(halt.index)

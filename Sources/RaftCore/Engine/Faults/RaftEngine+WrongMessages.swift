@@ -51,9 +51,7 @@ extension RaftEngine {
 
     /// Reports a message that cannot be correct and is therefore ignored. The same report is not repeated.
     mutating func ignore(_ reason: String) {
-        guard reason != lastIgnored else { return }
-        lastIgnored = reason
-        effects.append(.trace(.protocolViolation(reason)))
+        if health.recordIgnored(reason) { effects.append(.trace(.protocolViolation(reason))) }
     }
 
     /// Handles a message that no correct leader sends. If the leader is a member, something is broken, and this node

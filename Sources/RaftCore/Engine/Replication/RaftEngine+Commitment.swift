@@ -149,11 +149,7 @@ extension RaftEngine {
     mutating func applied(through index: LogIndex) {
         precondition(index <= applySubmitted, "nothing is applied that was not ordered")
         appliedIndex = max(appliedIndex, index)
-        if let halt, index >= halt.index {
-            // An installed snapshot contains the entry.
-            self.halt = nil
-            effects.append(.trace(.machineResumed(index)))
-        }
+        if health.resume(at: index) { effects.append(.trace(.machineResumed(index))) }
         machineReached(index)
     }
 }

@@ -1,0 +1,59 @@
+import RaftMembership
+
+/// The faults of this node that limit what it may do.
+struct Health: Hashable, Sendable {
+    /// Whether this node has stopped after an error. It then answers no peer, and rejects all calls.
+    private(set) var hasFailed = false
+    /// The entry before which the state machine has halted, and the reason; nil while it works (rule C11).
+    private(set) var halt: RaftStatus.Halt?
+    var room = DiskRoom()
+    /// The last report about an ignored message (rule N6).
+    private var lastIgnored = ""
+
+    mutating func fail() { hasFailed = true }
+
+    mutating func record(_ halt: RaftStatus.Halt) { self.halt = halt }
+
+    /// Ends a halt if the state machine has passed its entry, by a snapshot. Returns whether it has ended one.
+    mutating func resume(at index: LogIndex) -> Bool {
+        guard let halt, index >= halt.index else { return false }
+        self.halt = nil
+        return true
+    }
+
+    /// Records why a message was ignored. Returns false if the last one was ignored for the same reason.
+    mutating func recordIgnored(_ reason: String) -> Bool {
+        defer { lastIgnored = reason }
+        return reason != lastIgnored
+    }
+}
+
+/// The state of this node's disk: whether it has room for entries (rule D4).
+package struct DiskRoom: Hashable, Sendable {
+    /// Whether storage refused entries and has not accepted any since.
+    package private(set) var isFull = false
+    /// The write that tests whether the disk has room again; nil if none is pending.
+    private(set) var retried: WriteID?
+    /// The number of bytes that the log may take on this disk; nil if it is unknown.
+    var forLog: UInt64?
+
+    /// Records that storage refused these writes. Returns whether the disk had room before.
+    mutating func recordRefusal(of writes: [WriteID]) -> Bool {
+        if let retried, writes.contains(retried) { self.retried = nil }
+        defer { isFull = true }
+        return !isFull
+    }
+
+    mutating func retry(with write: WriteID) { retried = write }
+
+    mutating func recover() { (isFull, retried) = (false, nil) }
+}
+
+extension RaftEngine {
+    package var hasFailed: Bool { health.hasFailed }
+    package var halt: RaftStatus.Halt? { health.halt }
+    package var room: DiskRoom { health.room }
+
+    /// Whether this node could serve clients as the leader.
+    var canServe: Bool { health.halt == nil && !health.room.isFull }
+}
