@@ -49,11 +49,8 @@ package struct RaftEngine: Hashable, Sendable {
     /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
     package internal(set) var copy: LogCopy?
     @Boxed package internal(set) var snapshots: SnapshotState
-    package internal(set) var formation: Formation?
-    /// The instructions to start again with this node as a new one; nil unless the node lost its data (rule M10).
-    let wayToBeginAnew: String?
-    /// Whether a new identity of this node, or of its cluster, is not durable yet (rules M9, M11).
-    var isIdentityUnannounced = false
+    /// The way of this node into its cluster.
+    var joining: Joining
     /// The last committed configuration that has this node as a member.
     var lastNamed = LogID.zero
     /// The committed configuration that leaves this node out, as reported by a peer; nil if none was reported (rule
@@ -61,8 +58,6 @@ package struct RaftEngine: Hashable, Sendable {
     var removedBy: LogID?
     /// The incarnations and versions of the nodes that the transport has found.
     var knownPeers: KnownPeers
-    /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
-    package internal(set) var isDoubted = false
 
     /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
     package internal(set) var damage: DamagedTail?
@@ -102,7 +97,7 @@ package struct RaftEngine: Hashable, Sendable {
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
         snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot)
         copy = recovered.snapshot?.copy ?? recovered.copy
-        wayToBeginAnew = recovered.wayToBeginAnew
+        joining = Joining(wayToBeginAnew: recovered.wayToBeginAnew)
         // The state machine is restored before entries are applied (rule S2).
         applySubmitted = covered
         appliedIndex = recovered.snapshot == nil ? covered : .zero

@@ -62,7 +62,7 @@ extension RaftEngine {
         // The node's own vote is still being written. Another campaign would only add another write.
         if role == .candidate, log.isHardStatePending { return }
         // The identity of a new cluster must be durable before other nodes learn of it (rule M9).
-        guard role != .leader, mayCampaign, !isIdentityUnannounced else { return }
+        guard role != .leader, mayCampaign, !joining.isIdentityUnannounced else { return }
         // The node never enters a term that the message format cannot represent (rule V15).
         guard term.next.rawValue < maximumWireValue else {
             fail(

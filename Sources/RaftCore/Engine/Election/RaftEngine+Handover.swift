@@ -160,7 +160,7 @@ extension RaftEngine {
     /// that sent this request.
     mutating func receive(_ message: TimeoutNow, from sender: Member) {
         guard role == .follower, message.term == term, leader == sender, log.last == message.last, mayCampaign,
-            !isAbstaining(), !isIdentityUnannounced, term.next.rawValue < maximumWireValue
+            !isAbstaining(), !joining.isIdentityUnannounced, term.next.rawValue < maximumWireValue
         else { return }
         if halt != nil || times.succession.own.isStopping || room.isFull { return }
         if message.isChosen { times.succession.chosenTerm = term.next }

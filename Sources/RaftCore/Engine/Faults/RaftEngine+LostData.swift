@@ -5,7 +5,7 @@ import RaftMembership
 extension RaftEngine {
     /// Stops this node from voting, acknowledging and leading, or allows it again.
     mutating func doubt(_ isDoubted: Bool) {
-        self.isDoubted = isDoubted
+        joining.isDoubted = isDoubted
         guard isDoubted else { return }
         becomeFollower(of: nil)
         election.takeOwedVote()
@@ -116,9 +116,8 @@ extension RaftEngine {
         let former = member
         let next = Member(id: former.id, incarnation: message.highest.next(random: times.random.next()))
         hard.member = next
-        if let at = formation?.answers.firstIndex(of: former) { formation?.answers[at] = next }
         // The node uses the new identity towards peers only when it is durable.
-        isIdentityUnannounced = true
+        joining.replace(former, with: next)
         effects.append(.trace(.incarnationRaised(from: former.incarnation, toldBy: sender)))
         persist(hardStateChanged: true)
     }

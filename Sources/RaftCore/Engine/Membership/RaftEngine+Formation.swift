@@ -1,30 +1,4 @@
-package import RaftMembership
-
-/// The formation of a cluster, while it is under way (rule M9).
-package struct Formation: Hashable, Sendable {
-    package var members: [FormationMember]
-    /// The calls that wait for the result.
-    var calls: [CallID]
-    /// Whether this node asks the other members and writes the first entry. Only the member with the lowest id does;
-    /// the others wait.
-    package var isInitiator: Bool
-    var nonce: UInt64
-    /// The members that answered that they have no data, with the incarnation that they will have.
-    var answers: [Member]
-    /// The highest versions that all members know that have answered (rule C10).
-    var versions: Versions
-    /// The identity of the new cluster while its first entry is being written.
-    var forming: ClusterID?
-    /// The number of answers from members that already have a cluster, on a node that waits. A few are normal while the
-    /// cluster is being formed.
-    var pastAnswers = 0
-    /// The members that were last reported as missing, so that the same report is not repeated.
-    var reported: [NodeID] = []
-
-    package var missing: [NodeID] {
-        members.map(\.id).filter { id in !answers.contains { $0.id == id } }
-    }
-}
+import RaftMembership
 
 // Cluster formation (rule M9), and how a node without data joins a cluster.
 extension RaftEngine {
@@ -34,13 +8,14 @@ extension RaftEngine {
     mutating func bootstrap(_ id: CallID, _ members: [FormationMember]) {
         let members = members.sorted { $0.id < $1.id }
         if formation?.members == members {
-            formation?.calls.append(id)
+            joining.addCall(id)
             return
         }
         if let outcome = outcomeWithoutForming(members) { return effects.append(.callEnded(id, outcome)) }
-        formation = Formation(
-            members: members, calls: [id], isInitiator: members.first?.id == member.id, nonce: times.random.next(),
-            answers: [member], versions: knownVersions)
+        joining.begin(
+            Formation(
+                members: members, calls: [id], isInitiator: members.first?.id == member.id, nonce: times.random.next(),
+                answers: [member], versions: knownVersions))
         effects.append(.membershipChanged)
         if formation?.isInitiator == true { askUnanswered() }
         formIfAllAnswered()
@@ -54,7 +29,7 @@ extension RaftEngine {
             // A program names the first members each time it starts, and the members may have changed since.
             return members.contains { $0.id == member.id } ? .formed(cluster) : .failed(alreadyFormed(cluster))
         }
-        if let cluster = hard.cluster, let wayToBeginAnew {
+        if let cluster = hard.cluster, let wayToBeginAnew = joining.wayToBeginAnew {
             return .failed(
                 "this node lost the data that it had in cluster \(cluster), and waits for that cluster to "
                     + "take it in; \(wayToBeginAnew)")
@@ -64,15 +39,13 @@ extension RaftEngine {
 
     /// Ends a call whose caller no longer waits. The formation goes on.
     mutating func giveUpBootstrap(_ id: CallID) {
-        guard let position = formation?.calls.firstIndex(of: id) else { return }
-        formation?.calls.remove(at: position)
+        guard joining.removeCall(id) else { return }
         effects.append(.callEnded(id, .unknown("the call to form the cluster was cancelled: it may be formed yet")))
     }
 
     /// Ends the formation, and the calls that wait for it.
     private mutating func endFormation(with outcome: CallOutcome) {
-        for id in formation?.calls ?? [] { effects.append(.callEnded(id, outcome)) }
-        formation = nil
+        for id in joining.endFormation() { effects.append(.callEnded(id, outcome)) }
         times.formation = .distantFuture
     }
 
@@ -93,10 +66,7 @@ extension RaftEngine {
         guard let formation, formation.forming == nil else { return }
         times.formation = now + 10 * options.heartbeatInterval
         askUnanswered()
-        if formation.isInitiator, formation.reported != formation.missing {
-            self.formation?.reported = formation.missing
-            effects.append(.trace(.formationWaiting(formation.missing)))
-        }
+        if let missing = joining.reportMissing() { effects.append(.trace(.formationWaiting(missing))) }
     }
 
     mutating func formationPeerConnected(_ peer: Member) {
@@ -119,7 +89,7 @@ extension RaftEngine {
     mutating func receive(_ query: FormationQuery, from sender: Member) {
         // With this answer the node promises to keep its identity (rule M11), and the others believe the cluster that
         // it names. Both must be durable first.
-        if isIdentityUnannounced { return }
+        if joining.isIdentityUnannounced { return }
         tellIfOutdated(sender, answering: query.nonce)
         // A log without a cluster should be impossible. If there is one, report it as history.
         let history = hard.cluster ?? (isPristine ? nil : ClusterID(high: 0, low: 1))
@@ -137,13 +107,13 @@ extension RaftEngine {
             join(cluster)
             return
         }
-        guard var formation, formation.forming == nil, formation.nonce == answer.nonce, isPristine,
+        guard let formation, formation.forming == nil, formation.nonce == answer.nonce, isPristine,
             let named = formation.members.first(where: { $0.id == sender.id })
         else { return }
         if answer.cluster != nil, !formation.isInitiator {
             // Some members may have joined the new cluster already, and will soon ask this node to join too. If that
             // does not happen, this node is not part of the cluster.
-            self.formation?.pastAnswers += 1
+            joining.countPastAnswer()
             guard formation.pastAnswers >= 8 else { return }
         }
         if let cluster = answer.cluster {
@@ -159,25 +129,20 @@ extension RaftEngine {
             return refuseFormation("cannot form a cluster: \(mismatch)")
         }
         guard formation.isInitiator else { return }
-        formation.answers.removeAll { $0.id == sender.id }
-        formation.answers.append(sender)
-        formation.versions.lower(to: answer.versions)
-        self.formation = formation
+        joining.recordAnswer(of: sender, knowing: answer.versions)
         formIfAllAnswered()
     }
 
     /// Writes the first entry of the cluster, once every named member has answered that it has no data.
     private mutating func formIfAllAnswered() {
-        guard var formation, formation.isInitiator, formation.forming == nil, isPristine else { return }
+        guard let formation, formation.isInitiator, formation.forming == nil, isPristine else { return }
         guard formation.missing.isEmpty else { return }
         guard var membership = try? membershipOf(formation.members, answers: formation.answers) else { return }
         membership.versions = formation.versions
         let cluster = ClusterID(high: times.random.next() | 1, low: times.random.next())
-        formation.forming = cluster
-        self.formation = formation
+        joining.form(cluster)
         times.formation = .distantFuture
         hard.cluster = cluster
-        isIdentityUnannounced = true
         hard.term = Term(1)
         var builder = EntryBatchBuilder(firstIndex: 1)
         builder.append(
@@ -192,8 +157,7 @@ extension RaftEngine {
 
     /// Announces this node's new identity and cluster, now that they are durable.
     mutating func formationBecameDurable() {
-        guard isIdentityUnannounced else { return }
-        isIdentityUnannounced = false
+        guard joining.announceIdentity() else { return }
         effects.append(.identityChanged)
         guard let formation, let cluster = formation.forming else { return }
         effects.append(.trace(.clusterFormed(cluster)))
@@ -215,13 +179,13 @@ extension RaftEngine {
     /// Whether this node may join the cluster of `sender`. A node that waits for a cluster to be formed joins only the
     /// cluster of the named members.
     private func mayBeAdopted(by sender: Member) -> Bool {
-        guard isPristine, !isIdentityUnannounced else { return false }
+        guard isPristine, !joining.isIdentityUnannounced else { return false }
         return formation?.members.contains { $0.id == sender.id } ?? true
     }
 
     private mutating func join(_ cluster: ClusterID) {
         hard.cluster = cluster
-        isIdentityUnannounced = true
+        joining.join()
         times.formation = .distantFuture
         effects.append(.trace(.clusterAdopted(cluster)))
         persist(hardStateChanged: true)

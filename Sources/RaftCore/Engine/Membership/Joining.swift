@@ -1,0 +1,100 @@
+import RaftMembership
+
+/// The formation of a cluster, while it is under way (rule M9).
+package struct Formation: Hashable, Sendable {
+    package var members: [FormationMember]
+    /// The calls that wait for the result.
+    var calls: [CallID]
+    /// Whether this node asks the other members and writes the first entry. Only the member with the lowest id does;
+    /// the others wait.
+    package var isInitiator: Bool
+    var nonce: UInt64
+    /// The members that answered that they have no data, with the incarnation that they will have.
+    var answers: [Member]
+    /// The highest versions that all members know that have answered (rule C10).
+    var versions: Versions
+    /// The identity of the new cluster while its first entry is being written.
+    var forming: ClusterID?
+    /// The number of answers from members that already have a cluster, on a node that waits. A few are normal while the
+    /// cluster is being formed.
+    var pastAnswers = 0
+    /// The members that were last reported as missing, so that the same report is not repeated.
+    var reported: [NodeID] = []
+
+    package var missing: [NodeID] {
+        members.map(\.id).filter { id in !answers.contains { $0.id == id } }
+    }
+}
+
+/// The way of a node into its cluster: the formation, a new identity, and doubts about that identity.
+struct Joining: Hashable, Sendable {
+    private(set) var formation: Formation?
+    /// The instructions to start again with this node as a new one; nil unless the node lost its data (rule M10).
+    let wayToBeginAnew: String?
+    /// Whether a new identity of this node, or of its cluster, is not durable yet (rules M9, M11).
+    private(set) var isIdentityUnannounced = false
+    /// Whether this node must not vote, acknowledge or lead, because it may have lost data (rules M10, N6).
+    var isDoubted = false
+
+    init(wayToBeginAnew: String?) { self.wayToBeginAnew = wayToBeginAnew }
+
+    // MARK: The formation
+
+    mutating func begin(_ formation: Formation) { self.formation = formation }
+
+    /// Ends the formation, and returns the calls that wait for it.
+    mutating func endFormation() -> [CallID] { formation.take()?.calls ?? [] }
+
+    mutating func addCall(_ id: CallID) { formation?.calls.append(id) }
+
+    /// Removes a call, and returns whether it was waiting.
+    mutating func removeCall(_ id: CallID) -> Bool {
+        guard let position = formation?.calls.firstIndex(of: id) else { return false }
+        formation?.calls.remove(at: position)
+        return true
+    }
+
+    /// Records that a member has no data.
+    mutating func recordAnswer(of member: Member, knowing versions: Versions) {
+        formation?.answers.removeAll { $0.id == member.id }
+        formation?.answers.append(member)
+        formation?.versions.lower(to: versions)
+    }
+
+    mutating func countPastAnswer() { formation?.pastAnswers += 1 }
+
+    /// Returns the members that the initiator waits for; nil if they were reported already.
+    mutating func reportMissing() -> [NodeID]? {
+        guard let formation, formation.isInitiator, formation.reported != formation.missing else { return nil }
+        self.formation?.reported = formation.missing
+        return formation.missing
+    }
+
+    // MARK: A new identity
+
+    /// Records that this node has begun to write the first entry of a cluster.
+    mutating func form(_ cluster: ClusterID) {
+        formation?.forming = cluster
+        isIdentityUnannounced = true
+    }
+
+    /// Records that this node has begun to write the identity of a cluster that others have formed.
+    mutating func join() { isIdentityUnannounced = true }
+
+    /// Records that this node has begun to write a new incarnation.
+    mutating func replace(_ former: Member, with next: Member) {
+        if let at = formation?.answers.firstIndex(of: former) { formation?.answers[at] = next }
+        isIdentityUnannounced = true
+    }
+
+    /// Records that the hard state is durable. Returns whether it has an identity that peers do not know yet.
+    mutating func announceIdentity() -> Bool {
+        defer { isIdentityUnannounced = false }
+        return isIdentityUnannounced
+    }
+}
+
+extension RaftEngine {
+    package var formation: Formation? { joining.formation }
+    package var isDoubted: Bool { joining.isDoubted }
+}
