@@ -25,9 +25,15 @@ package struct EngineLog: Hashable, Sendable {
     private var lastWrite = WriteID(rawValue: 0)
     /// The number of bytes of all entries appended since the start.
     private(set) var appendedBytes: UInt64 = 0
+    /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
+    package private(set) var copy: LogCopy?
+    /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
+    package private(set) var damage: DamagedTail?
 
-    init(terms: TermRuns) {
-        self.terms = terms
+    init(_ recovered: RecoveredGroup) {
+        terms = recovered.terms
+        copy = recovered.snapshot?.copy ?? recovered.copy
+        damage = recovered.damage
         flushed = terms.last.index
     }
 
@@ -54,10 +60,19 @@ package struct EngineLog: Hashable, Sendable {
     /// Removes the entries that a snapshot covers, up to a position in the log.
     mutating func purge(through position: LogID) { terms.purge(through: position) }
 
+    /// Fixes the kind of this log, unless an earlier command or snapshot has done so.
+    mutating func decide(_ kind: LogCopy) { if copy == nil { copy = kind } }
+
+    /// Removes the damaged entries up to `index`, which are valid again.
+    mutating func repair(through index: LogIndex) { damage?.removeFirst(through: index) }
+
+    mutating func dropDamage() { damage = nil }
+
     /// Replaces the whole log with a snapshot. Nothing is durable until the write of the snapshot is. The caller must
     /// then call `submit` for a write that contains the whole new log.
-    mutating func reset(to position: LogID) {
-        terms = TermRuns(base: position)
+    mutating func reset(to snapshot: Snapshot) {
+        terms = TermRuns(base: snapshot.last)
+        copy = snapshot.copy
         cache = EntryCache()
         flushed = .zero
         for write in pendingWrites.indices { pendingWrites[write].firstIndex = nil }

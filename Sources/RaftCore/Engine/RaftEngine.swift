@@ -46,8 +46,6 @@ package struct RaftEngine: Hashable, Sendable {
     private(set) var isVoter: Bool
     /// The faults of this node.
     var health = Health()
-    /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
-    package internal(set) var copy: LogCopy?
     @Boxed package internal(set) var snapshots: SnapshotState
     /// The way of this node into its cluster.
     var joining: Joining
@@ -59,8 +57,6 @@ package struct RaftEngine: Hashable, Sendable {
     /// The incarnations and versions of the nodes that the transport has found.
     var knownPeers: KnownPeers
 
-    /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
-    package internal(set) var damage: DamagedTail?
     /// The part of the log that matches the log of the leader, and the replies that wait for the disk.
     var following = Following()
     /// The reads that wait for an answer from the leader (rule R7).
@@ -89,14 +85,12 @@ package struct RaftEngine: Hashable, Sendable {
         self.group = group
         knownPeers = KnownPeers(ownVersions: versions)
         hard = hardState
-        log = EngineLog(terms: recovered.terms)
-        damage = recovered.damage
-        if damage == nil { hard.provenThrough = .zero }
+        log = EngineLog(recovered)
+        if log.damage == nil { hard.provenThrough = .zero }
         // A snapshot covers only committed entries. The commit hint shows which later entries were committed (rule C6).
         let covered = max(recovered.terms.base.index, recovered.snapshot?.last.index ?? .zero)
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
         snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot)
-        copy = recovered.snapshot?.copy ?? recovered.copy
         joining = Joining(wayToBeginAnew: recovered.wayToBeginAnew)
         // The state machine is restored before entries are applied (rule S2).
         applySubmitted = covered
@@ -211,7 +205,7 @@ package struct RaftEngine: Hashable, Sendable {
         if options.snapshotInterval > 0 { times.snapshot = now + options.snapshotInterval }
         if !membership.isEmpty { effects.append(.membershipChanged) }
         if isRemoved { effects.append(.trace(.removed(by: committed.id))) }
-        if let damage { effects.append(.trace(.logDamaged(damage))) }
+        if let damage = log.damage { effects.append(.trace(.logDamaged(damage))) }
         if let newest = snapshots.newest { effects.append(.restore(newest)) }
         orderApply()
     }

@@ -42,7 +42,7 @@ extension SafetyProperties {
         guard let first = node.disk.image.firstDamage, node.process?.rotsUnnoticed != true else { return }
         switch message {
         // A leader has sent all entries, and they are being written. A candidate's last entries may be among them.
-        case .voteRequest where node.process?.driver?.engine.damage == nil: break
+        case .voteRequest where node.process?.driver?.engine.log.damage == nil: break
         case .voteRequest(let request):
             fail("D3", "\(node.id) campaigns for term \(request.term), but its log is damaged from entry \(first) on")
         case .appendReply(let reply):

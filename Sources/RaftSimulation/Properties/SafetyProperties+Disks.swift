@@ -88,7 +88,7 @@ extension SafetyProperties {
             node.wholes?.wrote(node.disk.image)
         }
         // Entries after the repaired ones wait for a leader, and the node does not campaign until then (rule D3).
-        if node.damage == .rot, node.disk.image.firstDamage == nil, node.process?.driver?.engine.damage == nil {
+        if node.damage == .rot, node.disk.image.firstDamage == nil, node.process?.driver?.engine.log.damage == nil {
             node.damage = nil
             world.coverage.add(.damageRepaired)
         }

@@ -131,7 +131,7 @@ extension SafetyProperties {
         var last = LogID(term: image.terms.term(at: index) ?? .zero, index: index)
         if let engine = voter.process?.driver?.engine, engine.room.isFull {
             // Entries that a leader has cut are still on the disk, which refused the new ones (rule D4).
-            last = min(last, max(engine.log.last, engine.damage?.last ?? .zero))
+            last = min(last, max(engine.log.last, engine.log.damage?.last ?? .zero))
         }
         if request.last < last {
             let damage = voter.damage == .rot ? " (with damaged entries)" : ""

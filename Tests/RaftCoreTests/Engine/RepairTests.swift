@@ -62,7 +62,7 @@ struct RepairTests {
     func below() throws {
         var follower = try damaged([1, 2, 2, 2], at: [4], commit: 5)
         #expect(follower.engine.log.last == Self.id(3, 2) && follower.engine.commitIndex == 3)
-        #expect(follower.engine.damage?.last == Self.id(5, 2))
+        #expect(follower.engine.log.damage?.last == Self.id(5, 2))
         for _ in 0..<10 { #expect(follower.deadline().voteRequests.isEmpty) }
         #expect(follower.engine.term == 2)
         // It does not campaign even if its leader asks it to.
@@ -84,7 +84,7 @@ struct RepairTests {
     @Test("A node that does not know where its log ended grants no votes (D3)")
     func unknownEnd() throws {
         var voter = try damaged([1, 2, 2, 2], at: [5], vouches: false)
-        #expect(voter.engine.damage?.last == nil)
+        #expect(voter.engine.log.damage?.last == nil)
         let effects = voter.receive(asks(voter, for: Self.id(99, 2))) + voter.persist()
         #expect(effects.voteReplies.map(\.isGranted) == [false])
     }
@@ -109,7 +109,7 @@ struct RepairTests {
         #expect(write.truncateAfter == nil && write.repairs.firstIndex == 3 && write.repairs.count == 2)
         #expect(write.entries.isEmpty)
         #expect(follower.persist().matches == [4])
-        #expect(follower.engine.damage?.firstIndex == 5)
+        #expect(follower.engine.log.damage?.firstIndex == 5)
         // The next request repairs the rest, and has a new entry.
         let second = follower.receive(follower.append(2, after: Self.id(4, 2), [2, 2, 2], sequence: 2))
         // New entries are a separate write, because even a full disk has room for the repairs (rule D4).
@@ -117,7 +117,7 @@ struct RepairTests {
         #expect(second.writes.count == 2 && repairs.truncateAfter == nil && rest.truncateAfter == nil)
         #expect(repairs.repairs.lastIndex == 6 && repairs.entries.isEmpty)
         #expect(rest.entries.firstIndex == 7 && rest.repairs.isEmpty)
-        #expect(follower.engine.damage == nil && second.events.contains(.logRepaired(7)))
+        #expect(follower.engine.log.damage == nil && second.events.contains(.logRepaired(7)))
         #expect(follower.persist().matches.last == 7)
     }
 
@@ -130,7 +130,7 @@ struct RepairTests {
         let writes = effects.writes.suffix(2)
         #expect(writes.map(\.repairs.count) == [1, 0])
         #expect(writes.map(\.truncateAfter) == [3, nil] && writes.map(\.entries.count) == [0, 1])
-        #expect(follower.engine.damage == nil && follower.engine.log.last == Self.id(4, 3))
+        #expect(follower.engine.log.damage == nil && follower.engine.log.last == Self.id(4, 3))
         // If the damaged entry itself has a later term in the log of the leader, the entries after it are removed too.
         var other = try damaged([1, 2, 2, 2], at: [3])
         let single = other.receive(other.append(3, after: Self.id(2, 1), [3])).writes
@@ -169,7 +169,7 @@ struct RepairTests {
         #expect(writes.map(\.repairs.count) == [2, 0])
         #expect(writes.map(\.truncateAfter) == [4, nil] && writes.map(\.entries.count) == [0, 1])
         #expect(writes.map(\.hardState?.provenThrough) == [0, 0])
-        #expect(follower.engine.damage == nil && follower.engine.log.last == Self.id(5, 3))
+        #expect(follower.engine.log.damage == nil && follower.engine.log.last == Self.id(5, 3))
         follower.persist()
         #expect(try TestEngine(disk: follower.disk).engine.log.last == Self.id(5, 3))
     }
@@ -222,7 +222,7 @@ struct RepairTests {
         let disk = MemoryStorage()
         try disk.commit([StorageBatch(group: .first, hardState: hard)])
         var follower = try TestEngine(disk: disk, recovered: recovered)
-        #expect(follower.engine.log.last == .zero && follower.engine.damage?.last == Self.id(7, 1))
+        #expect(follower.engine.log.last == .zero && follower.engine.log.damage?.last == Self.id(7, 1))
         for message in [follower.append(1, after: .zero, [1]), follower.append(1, after: Self.id(7, 1))] {
             #expect(follower.receive(message).lostSnapshots == [5])
         }
@@ -240,7 +240,7 @@ struct RepairTests {
         let effects = follower.step(.snapshotReceived(receiving, written: 3, isWhole: true))
         // Entry 7 may have been acknowledged, so it is not truncated.
         #expect(effects.writes.last?.truncateAfter == nil && effects.writes.last?.purgeThrough == Self.id(6, 1))
-        #expect(follower.engine.damage?.firstIndex == 7 && follower.engine.damage?.lostSnapshot == .zero)
+        #expect(follower.engine.log.damage?.firstIndex == 7 && follower.engine.log.damage?.lostSnapshot == .zero)
         // A snapshot of the whole log truncates only entries that are on the disk.
         var other = try TestEngine(disk: disk, recovered: recovered)
         other.receive(offer(7))
@@ -303,10 +303,10 @@ struct RepairTests {
     func snapshotOfAnotherHistory() throws {
         // The term of entry 5 is unknown, but it follows entry 4, which the snapshot contradicts.
         var follower = try damaged([1, 2, 2, 2], at: [5], vouches: false)
-        #expect(follower.engine.log.last == Self.id(4, 2) && follower.engine.damage?.last == nil)
+        #expect(follower.engine.log.last == Self.id(4, 2) && follower.engine.log.damage?.last == nil)
         let effects = install(Self.snapshot(at: Self.id(4, 3)), term: 3, from: 2, in: &follower)
         #expect(effects.writes.last?.truncateAfter == 0 && effects.writes.last?.purgeThrough == Self.id(4, 3))
-        #expect(follower.engine.damage == nil && follower.engine.log.last == Self.id(4, 3))
+        #expect(follower.engine.log.damage == nil && follower.engine.log.last == Self.id(4, 3))
         // The next entries are written as new ones, not as repairs.
         follower.persist()
         follower.step(.applied(through: 4))
@@ -404,15 +404,15 @@ struct RepairTests {
     func doubt() throws {
         let (follower, effects) = try twoHistories()
         #expect(effects.writes.first?.repairs.count == 1 && effects.writes.first?.hardState?.provenThrough == 4)
-        #expect(follower.engine.damage?.firstIndex == 5)
+        #expect(follower.engine.log.damage?.firstIndex == 5)
         var again = try TestEngine(disk: follower.disk)
-        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.damage?.last == Self.id(6, 5))
-        #expect(again.engine.damage?.isReadable == true && again.engine.damage?.description == "entries 5 to 6")
+        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.log.damage?.last == Self.id(6, 5))
+        #expect(again.engine.log.damage?.isReadable == true && again.engine.log.damage?.description == "entries 5 to 6")
         for _ in 0..<5 { #expect(again.deadline().voteRequests.isEmpty) }
         // The leader's next entry conflicts, so the entries in doubt are truncated.
         again.receive(again.append(6, after: Self.id(4, 3), [6]), from: 3)
         again.persist()
-        #expect(again.engine.damage == nil && again.durableState?.provenThrough == .zero)
+        #expect(again.engine.log.damage == nil && again.durableState?.provenThrough == .zero)
         #expect(try TestEngine(disk: again.disk).engine.log.last == Self.id(5, 6))
     }
 
@@ -425,7 +425,7 @@ struct RepairTests {
         #expect(again.durableState?.provenThrough == 5 && again.engine.log.last == Self.id(5, 5))
         again.receive(again.append(6, after: Self.id(5, 5), [5], sequence: 2), from: 3)
         again.persist()
-        #expect(again.durableState?.provenThrough == .zero && again.engine.damage == nil)
+        #expect(again.durableState?.provenThrough == .zero && again.engine.log.damage == nil)
         #expect(try TestEngine(disk: again.disk).engine.log.last == Self.id(6, 5))
     }
 
@@ -434,8 +434,8 @@ struct RepairTests {
         var follower = try damaged([1, 1, 4, 4, 5], at: [4])
         follower.receive(follower.append(5, after: Self.id(3, 1), [4]), from: 3)
         follower.persist()
-        #expect(follower.durableState?.provenThrough == .zero && follower.engine.damage?.firstIndex == 5)
-        #expect(try TestEngine(disk: follower.disk).engine.damage == nil)
+        #expect(follower.durableState?.provenThrough == .zero && follower.engine.log.damage?.firstIndex == 5)
+        #expect(try TestEngine(disk: follower.disk).engine.log.damage == nil)
     }
 
     @Test("Entries after one that the leader's log also contains are not in doubt, whatever their term (D3)")
@@ -443,7 +443,7 @@ struct RepairTests {
         var follower = try damaged([1, 1, 4, 5, 5], at: [3])
         follower.receive(follower.append(6, after: Self.id(2, 1), [1, 4]), from: 3)
         follower.persist()
-        #expect(follower.durableState?.provenThrough == .zero && follower.engine.damage?.firstIndex == 5)
+        #expect(follower.durableState?.provenThrough == .zero && follower.engine.log.damage?.firstIndex == 5)
         #expect(try TestEngine(disk: follower.disk).engine.log.last == Self.id(6, 5))
     }
 
@@ -453,9 +453,9 @@ struct RepairTests {
         var follower = try damaged([1, 1, 3, 4, 5], at: [4, 5])
         follower.receive(follower.append(6, after: Self.id(3, 1), [3]), from: 3)
         follower.persist()
-        #expect(follower.durableState?.provenThrough == 4 && follower.engine.damage?.firstIndex == 5)
+        #expect(follower.durableState?.provenThrough == 4 && follower.engine.log.damage?.firstIndex == 5)
         let again = try TestEngine(disk: follower.disk)
-        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.damage?.last == Self.id(6, 5))
+        #expect(again.engine.log.last == Self.id(4, 3) && again.engine.log.damage?.last == Self.id(6, 5))
     }
 
     @Test("A snapshot with an earlier term than the intact entries before it replaces the whole log (D3, S2)")
@@ -463,7 +463,7 @@ struct RepairTests {
         var follower = try damaged([1, 5, 5, 7, 7], at: [4, 5], vouches: true)
         #expect(follower.engine.log.last == Self.id(3, 5))
         let effects = install(Self.snapshot(at: Self.id(5, 3)), term: 8, from: 3, in: &follower)
-        #expect(effects.writes.last?.truncateAfter == 0 && follower.engine.damage == nil)
+        #expect(effects.writes.last?.truncateAfter == 0 && follower.engine.log.damage == nil)
         #expect(follower.engine.log.last == Self.id(5, 3))
     }
 
@@ -492,7 +492,7 @@ struct RepairTests {
         let disk = MemoryStorage()
         try disk.commit([StorageBatch(group: .first, entries: log, hardState: hard)])
         var before = try TestEngine(disk: disk, recovered: recover(log, at: [3], hard))
-        #expect(before.engine.damage?.firstIndex == 3)
+        #expect(before.engine.log.damage?.firstIndex == 3)
         before.receive(before.append(6, after: Self.id(2, 1), [1]), from: 3)
         before.persist()
         #expect(before.durableState?.provenThrough == 3)

@@ -142,7 +142,7 @@ struct WitnessTests {
         let effects =
             witness.receive(Self.append(Self.commands(2, from: 2).withoutBodies(), after: TestEngine.id(1, 1)))
             + witness.persist()
-        #expect(effects.matches.last == 3 && witness.engine.copy == .positions && witness.engine.isWitness)
+        #expect(effects.matches.last == 3 && witness.engine.log.copy == .positions && witness.engine.isWitness)
         let read = witness.step(.readRequested(ReadID(rawValue: 1), .follower))
         #expect(read.orders.contains { if case .readFailed(_, .witness) = $0 { true } else { false } })
         #expect(!witness.engine.mayCampaign)
@@ -254,7 +254,7 @@ struct WitnessTests {
         let restored = witness.persist()
         #expect(restored.orders.contains { if case .restore(thin) = $0 { true } else { false } })
         witness.step(.applied(through: thin.last.index))
-        #expect(witness.engine.log.base == thin.last && witness.engine.copy == .positions)
+        #expect(witness.engine.log.base == thin.last && witness.engine.log.copy == .positions)
     }
 
     @Test("A snapshot is reported as installed only in a durable term (V14)")

@@ -47,7 +47,7 @@ extension RaftEngine {
     /// one: until its removal is committed, it may be the only node that can lead (rule V12, D§4.2.2). A node with a
     /// damaged log (rule D3) and a witness (rule X3) never campaign.
     package var mayCampaign: Bool {
-        !isRemoved && damage == nil && copy != .positions
+        !isRemoved && log.damage == nil && log.copy != .positions
             && configurations.contains { logged in
                 guard let slot = logged.membership.slot(of: member) else { return false }
                 return logged.membership.isVoter(member) && !logged.membership.members[slot].isWitness
@@ -213,7 +213,7 @@ extension RaftEngine {
     /// Whether a candidate's log is at least as up-to-date as this node's (§5.4.1, rule V4). Damaged entries count too,
     /// because this node had them. If the end of the log is unknown, no candidate gets this node's vote (rule D3).
     private func isUpToDate(_ candidate: LogID) -> Bool {
-        guard let damage else { return candidate >= log.last }
+        guard let damage = log.damage else { return candidate >= log.last }
         // Entries that a leader has sent again may be later than the damaged entries behind them.
         return damage.last.map { candidate >= max($0, log.last) } ?? false
     }

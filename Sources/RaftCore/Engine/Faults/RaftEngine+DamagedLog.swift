@@ -4,14 +4,14 @@ import RaftMembership
 extension RaftEngine {
     /// Whether the leader's request builds on an entry that is damaged on this node.
     func isUnreadable(_ previous: LogID) -> Bool {
-        guard let damage else { return false }
+        guard let damage = log.damage else { return false }
         return previous.index > log.last.index || damage.lostSnapshot > .zero
     }
 
     /// Tells the leader from which index on this node needs the log again. Otherwise the leader would assume that the
     /// node lost acknowledged entries without knowing it.
     mutating func reportDamage(to leader: Member, stream: UInt32) {
-        guard let damage else { return }
+        guard let damage = log.damage else { return }
         send(
             .logDamaged(
                 LogDamaged(term: term, stream: stream, intact: log.last, lostSnapshot: damage.lostSnapshot)),
@@ -22,7 +22,7 @@ extension RaftEngine {
     /// stay, because this node may have acknowledged them. If they conflict, the leader's log wins (§5.3). Returns
     /// false if the entries were rejected.
     mutating func repair(with fresh: EntryBatch) -> Bool {
-        guard let tail = damage else { return false }
+        guard let tail = log.damage else { return false }
         let conflict = tail.conflict(with: fresh)
         if let conflict, conflict <= hard.commitHint {
             reject("the leader of term \(term) would overwrite committed entry \(conflict)")
@@ -62,10 +62,8 @@ extension RaftEngine {
     /// may be another such place behind them.
     private mutating func keep(_ tail: DamagedTail, behind last: LogID) {
         let followedIt = tail.term(at: last.index) == last.term
-        var tail = tail
-        tail.removeFirst(through: last.index)
-        guard !tail.isEmpty else { return endDamage() }
-        damage = tail
+        log.repair(through: last.index)
+        guard let tail = log.damage, !tail.isEmpty else { return endDamage() }
         let isInDoubt = !followedIt && tail.isInDoubt(behind: last)
         if hard.provenThrough > .zero || isInDoubt {
             hard.provenThrough = last.index
@@ -73,8 +71,8 @@ extension RaftEngine {
     }
 
     mutating func endDamage() {
-        guard damage != nil else { return }
-        damage = nil
+        guard log.damage != nil else { return }
+        log.dropDamage()
         hard.provenThrough = .zero
         effects.append(.trace(.logRepaired(log.last.index)))
     }
@@ -83,7 +81,7 @@ extension RaftEngine {
     /// stay, because this node may have acknowledged them; a leader must send them again before they count. If an entry
     /// of the log contradicts the snapshot, everything behind it belongs to another history (§5.3) and is removed.
     mutating func replacesTail(by position: LogID) -> Bool {
-        guard let tail = damage, position.index < tail.lastIndex,
+        guard let tail = log.damage, position.index < tail.lastIndex,
             log.terms.term(at: position.index) ?? position.term == position.term,
             tail.term(at: position.index) ?? position.term == position.term,
             tail.nextTerm(after: position.index) ?? position.term >= position.term,

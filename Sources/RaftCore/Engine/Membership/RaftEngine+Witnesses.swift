@@ -5,7 +5,7 @@ extension RaftEngine {
     /// Whether this node is a witness, which stores only the positions of entries. The content of the log decides;
     /// while the log is empty, the configuration does.
     package var isWitness: Bool {
-        copy == .positions || (copy == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
+        log.copy == .positions || (log.copy == nil && ownSlot.map { membership.members[$0].isWitness } ?? false)
     }
 
     /// Returns whether the log may accept `batch`. From its first command on, a log has either all bodies or none (rule
@@ -13,23 +13,23 @@ extension RaftEngine {
     /// node then stops before it writes anything, and the result is false.
     mutating func admits(_ batch: EntryBatch) -> Bool {
         // The usual case.
-        if batch.isPlain, copy == .whole { return true }
+        if batch.isPlain, log.copy == .whole { return true }
         guard let theirs = batch.copy else { return true }
-        let own = copy ?? theirs
+        let own = log.copy ?? theirs
         if let other = batch.firstEntry(notOf: own) {
             fail(
                 because: "entry \(other) comes \(own == .whole ? "without its body" : "with its body"), and "
                     + Self.otherCopy(own))
             return false
         }
-        copy = own
+        log.decide(own)
         return true
     }
 
     /// Returns whether a snapshot may replace the log. Both must have bodies, or neither (rule X2). If not, the node
     /// stops.
     mutating func admits(_ snapshot: Snapshot) -> Bool {
-        guard let copy, copy != snapshot.copy else { return true }
+        guard let copy = log.copy, copy != snapshot.copy else { return true }
         fail(
             because: "snapshot \(snapshot.last) comes \(copy == .whole ? "without its body" : "with its body"), and "
                 + Self.otherCopy(copy))
@@ -39,7 +39,9 @@ extension RaftEngine {
     /// Stops the node if the configuration has it as a witness but its data are a full member's, or the reverse (rule
     /// X2).
     mutating func checkOwnCopy() {
-        guard let copy, let slot = ownSlot, membership.members[slot].isWitness != (copy == .positions) else { return }
+        guard let copy = log.copy, let slot = ownSlot, membership.members[slot].isWitness != (copy == .positions) else {
+            return
+        }
         fail(
             because: "the configuration has this node as a \(copy == .whole ? "witness" : "full member"), and "
                 + Self.otherCopy(copy))
@@ -51,7 +53,7 @@ extension RaftEngine {
 
     /// Whether this node knows if it is a witness. Before its first command, and before a configuration names it, it
     /// does not, and a snapshot would decide it permanently (rule X2).
-    var knowsOwnCopy: Bool { copy != nil || ownSlot != nil }
+    var knowsOwnCopy: Bool { log.copy != nil || ownSlot != nil }
 
     // MARK: The leader
 

@@ -162,7 +162,7 @@ extension RaftEngine {
             return false
         }
         guard checkMeaning(of: fresh), admits(fresh) else { return false }
-        if damage != nil, fresh.firstIndex == log.last.index.next { return repair(with: fresh) }
+        if log.damage != nil, fresh.firstIndex == log.last.index.next { return repair(with: fresh) }
         let isConflict = fresh.firstIndex <= log.last.index
         if isConflict {
             guard fresh.firstIndex > max(commitIndex, hard.commitHint) else {
@@ -172,7 +172,7 @@ extension RaftEngine {
             truncate(after: fresh.firstIndex.previous)
         }
         var cut = isConflict ? fresh.firstIndex.previous : nil
-        if isConflict, damage != nil {
+        if isConflict, log.damage != nil {
             // Everything after a conflict conflicts too. It is removed only after the hard state no longer marks it as
             // uncertain.
             endDamage()

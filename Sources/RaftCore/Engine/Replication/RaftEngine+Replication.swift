@@ -66,7 +66,7 @@ extension RaftEngine {
         log.append(batch)
         // No-op and configuration entries come alone, and the limit does not apply to them (rule P8).
         if batch.kind(at: 0).hasBody {
-            copy = .whole
+            log.decide(.whole)
             leadership.uncommitted.add(lastIndex: batch.lastIndex, bytes: batch.byteCount)
         } else {
             adoptConfigurations(in: batch)

@@ -24,7 +24,7 @@ extension RaftEngine {
             }
             return
         }
-        if let damage, snapshot.last.index < damage.lostSnapshot {
+        if let damage = log.damage, snapshot.last.index < damage.lostSnapshot {
             reportDamage(to: sender, stream: request.stream)
             return
         }
@@ -113,15 +113,14 @@ extension RaftEngine {
     /// afterwards (rule S2). The log does not have the snapshot's last entry, so it is discarded, except for entries
     /// behind damaged ones (rule D3).
     private mutating func install(_ snapshot: Snapshot) {
-        let base = max(log.base.index, damage?.base ?? .zero)
+        let base = max(log.base.index, log.damage?.base ?? .zero)
         let isWhole = replacesTail(by: snapshot.last)
         // Calls that wait for entries covered by the snapshot will not learn their outcome (rule W2).
         effects.append(.abandon(after: .zero))
-        log.reset(to: snapshot.last)
+        log.reset(to: snapshot)
         following.reset(to: snapshot.last.index)
         snapshots.newest = snapshot
         snapshots.isDamaged = false
-        copy = snapshot.copy
         snapshots.bytesAtLast = log.appendedBytes
         let wasRemoved = isRemoved
         for logged in configurations where logged.id.index <= commitIndex {

@@ -161,7 +161,7 @@ extension RaftEngine {
             snapshots.isDamaged = false
         }
         snapshots.newest = snapshot
-        if copy == nil { copy = snapshot.copy }
+        log.decide(snapshot.copy)
         snapshots.bytesAtLast = bytes
         let served = snapshots.calls.indices.filter {
             snapshots.calls[$0].write == nil && snapshots.calls[$0].through <= snapshot.last.index
