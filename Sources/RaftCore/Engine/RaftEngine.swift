@@ -35,33 +35,23 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var applySubmitted = LogIndex.zero
     /// The last entry that the state machine has reported as applied.
     package internal(set) var appliedIndex = LogIndex.zero
-    /// The last committed configuration (`.none` if there is none) and all later ones in the log, oldest first. The
-    /// last one is in effect as soon as it is appended (§6, rule M2).
-    package internal(set) var configurations: [LoggedMembership]
-    /// The quorum of the configuration in effect.
-    package internal(set) var quorum: Quorum
-    /// This node's slot in the configuration in effect; nil when it is not in it.
-    private(set) var ownSlot: Int?
-    /// Whether this node votes in the configuration in effect.
-    private(set) var isVoter: Bool
+
+    // The parts that all nodes use. Each has the methods that change it.
+    /// The configurations in the log, and the place of this node in them.
+    package internal(set) var configurations: Configurations
+    @Boxed package internal(set) var snapshots: SnapshotState
     /// The faults of this node.
     var health = Health()
-    @Boxed package internal(set) var snapshots: SnapshotState
     /// The way of this node into its cluster.
     var joining: Joining
-    /// The last committed configuration that has this node as a member.
-    var lastNamed = LogID.zero
-    /// The committed configuration that leaves this node out, as reported by a peer; nil if none was reported (rule
-    /// M6).
-    var removedBy: LogID?
     /// The incarnations and versions of the nodes that the transport has found.
     var knownPeers: KnownPeers
 
+    // The parts of the roles.
     /// The part of the log that matches the log of the leader, and the replies that wait for the disk.
     var following = Following()
     /// The reads that wait for an answer from the leader (rule R7).
     var followerReads = FollowerReads()
-
     /// The campaign of this node, and the vote that it owes to another.
     package internal(set) var election = Election()
     package internal(set) var leadership = Leadership()
@@ -95,30 +85,16 @@ package struct RaftEngine: Hashable, Sendable {
         // The state machine is restored before entries are applied (rule S2).
         applySubmitted = covered
         appliedIndex = recovered.snapshot == nil ? covered : .zero
-        configurations = [.none]
-        // The snapshot has the configuration even after its log entry was purged (rule S4).
-        if let logged = recovered.snapshot?.configuration, logged.id.index <= recovered.terms.base.index {
-            configurations.append(logged)
-        }
-        configurations += recovered.configurations
-        let membership = configurations.last?.membership ?? Membership()
-        quorum = membership.quorum
-        ownSlot = membership.slot(of: hardState.member)
-        isVoter = membership.isVoter(hardState.member)
+        configurations = Configurations(recovered, of: hardState.member)
         times = Times(seed: seed)
         times.succession.own.priority = UInt8(clamping: options.electionPriority)
-        forgetSupersededConfigurations()
+        configurations.commit(upTo: commitIndex, for: member)
     }
 
     package var member: Member { hard.member }
     package var term: Term { hard.term }
     /// The versions that this release knows (rules C10, L13).
     package var knownVersions: Versions { knownPeers.ownVersions }
-    /// The configuration in effect: the last one in the log.
-    package var membership: Membership { effective.membership }
-    package var effective: LoggedMembership { configurations[configurations.count - 1] }
-    /// The last configuration known to be committed.
-    package var committed: LoggedMembership { configurations[0] }
     /// The time when the current step began.
     var now: Instant { times.now }
     /// The time when this follower last heard from the leader of its term (rule V9).
@@ -333,10 +309,5 @@ package struct RaftEngine: Hashable, Sendable {
 
     mutating func send(_ message: consuming Message, to peer: Member) {
         effects.messages.append(Envelope(group: group, from: member, to: peer, message: message))
-    }
-
-    /// The other members of the effective configuration.
-    var others: [Member] {
-        membership.members.lazy.map(\.member).filter { $0 != member }
     }
 }

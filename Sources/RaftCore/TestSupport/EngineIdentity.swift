@@ -63,8 +63,8 @@ extension RaftEngine {
         hasher.combine(commitIndex.rawValue)
         hasher.combine(applySubmitted.rawValue)
         hasher.combine(appliedIndex.rawValue)
-        hasher.combine(configurations.count)
-        for logged in configurations {
+        hasher.combine(configurations.all.count)
+        for logged in configurations.all {
             hasher.combine(logged.id.index.rawValue)
             hasher.combine(logged.id.term.rawValue)
         }
@@ -88,9 +88,9 @@ extension RaftEngine {
     }
 
     private func feedMembership(_ hasher: inout StableHasher) {
-        hasher.combine(lastNamed.index.rawValue)
-        hasher.combine(lastNamed.term.rawValue)
-        hasher.combine(removedBy?.index.rawValue ?? 0)
+        hasher.combine(configurations.lastNamed.index.rawValue)
+        hasher.combine(configurations.lastNamed.term.rawValue)
+        hasher.combine(configurations.removedBy?.index.rawValue ?? 0)
         if role == .candidate { hasher.combine(election.transferredFrom.rawValue) }
         hasher.combine(change != nil)
         if let change {

@@ -30,9 +30,9 @@ extension RaftEngine {
             try require(log.base.index <= newestSnapshot, "purged entries are in the snapshot (S1)")
             try require(log.last.term <= term, "no entry is of a later term")
             try require(following.verified <= log.last.index, "verified entries are in the log")
-            try require(configurations.count >= 1, "there is a committed configuration, or none")
+            try require(configurations.all.count >= 1, "there is a committed configuration, or none")
             try require(
-                zip(configurations, configurations.dropFirst()).allSatisfy { $0.id.index < $1.id.index },
+                zip(configurations.all, configurations.all.dropFirst()).allSatisfy { $0.id.index < $1.id.index },
                 "configurations follow the log (M2)")
             try require(membership.hasQuorum(quorum), "the quorum follows the configuration (C3)")
             try require(
@@ -42,7 +42,7 @@ extension RaftEngine {
             if role == .candidate { try require(hard.votedFor == member, "a candidate voted for itself (V3)") }
             // A new leader may not know yet that configurations from earlier terms are committed.
             try require(
-                configurations.count <= 2 || role != .leader || effective.id.term != term,
+                configurations.all.count <= 2 || role != .leader || effective.id.term != term,
                 "a leader has at most one uncommitted configuration (M1)")
             if role == .leader {
                 try require(leader == member && hard.votedFor == member, "a leader voted for itself (V3)")

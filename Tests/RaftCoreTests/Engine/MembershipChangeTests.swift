@@ -28,11 +28,11 @@ struct MembershipChangeTests {
             let last = leader.engine.log.last
             let refused = leader.change(.setAddresses(2, ["memory:9"]), call: 2)
             #expect(refused.outcomes.first?.failure?.contains("under way") == true && refused.outcomes.count == 1)
-            #expect(leader.engine.log.last == last && leader.engine.configurations.count == 2)
+            #expect(leader.engine.log.last == last && leader.engine.configurations.all.count == 2)
             leader.persist()
             done += leader.acknowledge(2).outcomes
         }
-        #expect(done.first?.membership?.voters == [1, 2] && leader.engine.configurations.count == 1)
+        #expect(done.first?.membership?.voters == [1, 2] && leader.engine.configurations.all.count == 1)
         #expect(leader.change(.setAddresses(2, ["memory:9"]), call: 2).outcomes.isEmpty)
     }
 
@@ -54,7 +54,7 @@ struct MembershipChangeTests {
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), configurations: [joint]), from: 2)
         #expect(follower.engine.membership == joint && follower.engine.quorum == joint.quorum)
         let effects = follower.receive(follower.append(3, after: TestEngine.id(1, 1), [3]), from: 3)
-        #expect(follower.engine.membership == TestEngine.three && follower.engine.configurations.count == 2)
+        #expect(follower.engine.membership == TestEngine.three && follower.engine.configurations.all.count == 2)
         #expect(follower.engine.quorum == TestEngine.three.quorum)
         #expect(effects.orders.contains { if case .membershipChanged = $0 { true } else { false } })
     }
@@ -157,7 +157,7 @@ struct MembershipChangeTests {
         #expect(!leader.engine.membership.isJoint)
         let done = leader.settle([2])
         #expect(done.outcomes.first?.membership?.members[1].addresses == ["memory:two"])
-        #expect(leader.engine.membership.voters == [1, 2, 3] && leader.engine.configurations.count == 1)
+        #expect(leader.engine.membership.voters == [1, 2, 3] && leader.engine.configurations.all.count == 1)
     }
 
     @Test("A change is refused if the configuration in effect is not the one that the caller expects (M1)")

@@ -31,7 +31,7 @@ struct ReturningTests {
         #expect(membership.slot(of: Self.later) != nil && membership.kind(of: 3) == .learner)
         #expect(membership.members.first { $0.member == Self.later }?.promoteWhenCaughtUp == false)
         #expect(membership.members.first { $0.member == Self.later }?.addresses == ["memory:3"])
-        #expect(leader.engine.configurations.count == 1)
+        #expect(leader.engine.configurations.all.count == 1)
         // From then on the leader changes nothing.
         #expect(!leader.beat([2], times: 3).events.contains(.memberReturned(Self.later)))
     }

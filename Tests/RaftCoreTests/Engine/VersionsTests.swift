@@ -30,7 +30,7 @@ struct VersionsTests {
         #expect(leader.engine.settledVersion == 2 && leader.engine.committed.membership == TestEngine.three)
         leader.settle([2, 3])
         leader.beat([2, 3], times: 3)
-        #expect(leader.engine.committed.membership == expected && leader.engine.configurations.count == 1)
+        #expect(leader.engine.committed.membership == expected && leader.engine.configurations.all.count == 1)
     }
 
     @Test("The same step raises the feature level, for which witnesses count too (C10, L13)")

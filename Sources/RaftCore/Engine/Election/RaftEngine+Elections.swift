@@ -48,7 +48,7 @@ extension RaftEngine {
     /// damaged log (rule D3) and a witness (rule X3) never campaign.
     package var mayCampaign: Bool {
         !isRemoved && log.damage == nil && log.copy != .positions
-            && configurations.contains { logged in
+            && configurations.all.contains { logged in
                 guard let slot = logged.membership.slot(of: member) else { return false }
                 return logged.membership.isVoter(member) && !logged.membership.members[slot].isWitness
             }

@@ -100,7 +100,7 @@ extension RaftEngine {
 
     /// Returns whether a handover would interrupt nothing more important.
     private func mayHandOver(isForDisk: Bool) -> Bool {
-        guard handover == nil, change == nil, configurations.count == 1, !times.succession.own.isStopping else {
+        guard handover == nil, change == nil, configurations.isSettled, !times.succession.own.isStopping else {
             return false
         }
         // The next leader would send its own snapshot from the beginning.

@@ -108,7 +108,7 @@ extension RaftEngine {
         // A wrong number must not use up the incarnations of this id.
         guard message.highest.canFollow(.unknown) else { return }
         guard addressee == member, message.highest >= member.incarnation, formation?.forming == nil, !isRemoved,
-            !configurations.contains(where: { $0.membership.slot(of: member) != nil })
+            configurations.last(naming: member) == nil
         else { return }
         let isAnswer = message.answers == question || message.answers > 0 && message.answers == formation?.nonce
         guard isAnswer else { return ask([sender.id]) }

@@ -1,13 +1,104 @@
 package import RaftMembership
 
+/// The configurations that matter to a node (§6), and what follows from them for that node.
+package struct Configurations: Hashable, Sendable {
+    /// The last committed configuration (`.none` if there is none) and all later ones in the log, oldest first.
+    package private(set) var all: [LoggedMembership] = [.none]
+    /// The quorum of the configuration in effect.
+    private(set) var quorum = Membership().quorum
+    /// This node's slot in the configuration in effect; nil when it is not in it.
+    private(set) var ownSlot: Int?
+    /// Whether this node votes in the configuration in effect.
+    private(set) var isVoter = false
+    /// The last committed configuration that has this node as a member.
+    private(set) var lastNamed = LogID.zero
+    /// The committed configuration that leaves this node out, as a peer has reported it; nil if none has (rule M6).
+    private(set) var removedBy: LogID?
+
+    init(_ recovered: RecoveredGroup, of own: Member) {
+        // The snapshot has the configuration even after its log entry was purged (rule S4).
+        if let logged = recovered.snapshot?.configuration, logged.id.index <= recovered.terms.base.index {
+            all.append(logged)
+        }
+        all += recovered.configurations
+        takeEffect(for: own)
+    }
+
+    /// The configuration in effect: the last one in the log, committed or not (rule M2).
+    var effective: LoggedMembership { all[all.count - 1] }
+    /// The last configuration known to be committed.
+    var committed: LoggedMembership { all[0] }
+    /// Whether the configuration in effect is known to be committed.
+    package var isSettled: Bool { all.count == 1 }
+
+    /// Returns the last configuration that has exactly this incarnation of a node as a member.
+    func last(naming member: Member) -> LoggedMembership? { all.last { $0.membership.slot(of: member) != nil } }
+
+    /// Returns whether this node was removed from the cluster: a committed configuration, later than the last one that
+    /// named this node, leaves it out. If the log no longer has the entry that named it, the configuration's record of
+    /// former members shows that there was one (rule M7).
+    func hasRemoved(_ own: Member) -> Bool {
+        if removedBy != nil { return true }
+        guard committed.id > lastNamed, !all.contains(where: { $0.membership.slot(of: own) != nil }) else {
+            return false
+        }
+        return lastNamed != .zero || committed.membership.highestIncarnations.contains(own)
+    }
+
+    mutating func append(_ logged: LoggedMembership, for own: Member) {
+        all.append(logged)
+        takeEffect(for: own)
+        if let removedBy, logged.id.index > removedBy.index, ownSlot != nil { self.removedBy = nil }
+    }
+
+    /// Removes the uncommitted configurations whose entries are after `index`.
+    mutating func truncate(after index: LogIndex, for own: Member) {
+        let lowest = max(index, committed.id.index)
+        all.removeAll { $0.id.index > lowest }
+        takeEffect(for: own)
+    }
+
+    /// Removes all configurations before the last committed one.
+    mutating func commit(upTo index: LogIndex, for own: Member) {
+        while all.count > 1, all[1].id.index <= index {
+            all.removeFirst()
+            if committed.membership.slot(of: own) != nil { lastNamed = committed.id }
+        }
+    }
+
+    /// Keeps only the configuration of an installed snapshot. It is committed, and later than any other committed one
+    /// (rule S4).
+    mutating func reset(to snapshot: Snapshot, for own: Member) {
+        if committed.membership.slot(of: own) != nil { lastNamed = committed.id }
+        all = [snapshot.configuration]
+        takeEffect(for: own)
+        if ownSlot != nil { removedBy = nil }
+    }
+
+    mutating func recordRemoval(by configuration: LogID) { removedBy = configuration }
+
+    private mutating func takeEffect(for own: Member) {
+        let membership = effective.membership
+        quorum = membership.quorum
+        ownSlot = membership.slot(of: own)
+        isVoter = membership.isVoter(own)
+    }
+}
+
 // Configurations take effect when they are appended, and end when they are truncated (§6, rule M2).
 extension RaftEngine {
-    /// Updates the stored values that depend on the configuration in effect.
-    mutating func noteMembership() {
-        let membership = membership
-        quorum = membership.quorum
-        ownSlot = membership.slot(of: member)
-        isVoter = membership.isVoter(member)
+    package var effective: LoggedMembership { configurations.effective }
+    package var committed: LoggedMembership { configurations.committed }
+    /// The members and voters of the configuration in effect.
+    package var membership: Membership { effective.membership }
+    package var isRemoved: Bool { configurations.hasRemoved(member) }
+    package var quorum: Quorum { configurations.quorum }
+    var ownSlot: Int? { configurations.ownSlot }
+    var isVoter: Bool { configurations.isVoter }
+
+    /// The other members of the effective configuration.
+    var others: [Member] {
+        membership.members.lazy.map(\.member).filter { $0 != member }
     }
 
     /// Returns whether exactly this incarnation of a node belongs to the effective configuration or to the committed
@@ -28,10 +119,7 @@ extension RaftEngine {
                     fail(because: "entry \(id) belongs to cluster \(payload.cluster)")
                     return
                 }
-                configurations.append(LoggedMembership(id: id, membership: payload.membership))
-                if let removedBy, id.index > removedBy.index, membership.slot(of: member) != nil {
-                    self.removedBy = nil
-                }
+                configurations.append(LoggedMembership(id: id, membership: payload.membership), for: member)
                 effects.append(.trace(.configurationAdopted(id, payload.membership)))
             } catch {
                 fail(because: "the configuration in entry \(id) \(error)")
@@ -42,7 +130,6 @@ extension RaftEngine {
     }
 
     mutating func configurationChanged() {
-        noteMembership()
         alignProgress()
         effects.append(.membershipChanged)
         if let cluster = hard.cluster, formation != nil, !membership.isEmpty { endFormation(cluster) }
@@ -52,17 +139,9 @@ extension RaftEngine {
     mutating func commitConfigurations() {
         let before = committed.id
         let wasRemoved = isRemoved
-        forgetSupersededConfigurations()
+        configurations.commit(upTo: commitIndex, for: member)
         guard committed.id != before else { return }
         effects.append(.trace(.configurationCommitted(committed.id, committed.membership)))
         if isRemoved, !wasRemoved { becameRemoved(by: committed.id) }
-    }
-
-    /// Removes all configurations before the last committed one.
-    mutating func forgetSupersededConfigurations() {
-        while configurations.count > 1, configurations[1].id.index <= commitIndex {
-            configurations.removeFirst()
-            if committed.membership.slot(of: member) != nil { lastNamed = committed.id }
-        }
     }
 }

@@ -150,8 +150,7 @@ extension RaftEngine {
             payload: MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership)))
         let batch = builder.finish()
         log.append(batch)
-        configurations.append(LoggedMembership(id: log.last, membership: membership))
-        noteMembership()
+        configurations.append(LoggedMembership(id: log.last, membership: membership), for: member)
         persist(entries: batch, hardStateChanged: true)
     }
 

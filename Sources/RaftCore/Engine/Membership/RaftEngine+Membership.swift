@@ -12,7 +12,7 @@ extension RaftEngine {
         // changes (rule P7).
         let isOpen = change.map { $0.goal == nil } ?? false
         // A new leader does not know yet which configurations are committed. The change waits until it does (rule M1).
-        let isUncommitted = configurations.count > 1 && commitIndex >= termStart
+        let isUncommitted = !configurations.isSettled && commitIndex >= termStart
         if isOpen || isUncommitted || membership.isJoint {
             effects.append(
                 .callEnded(id, .failed("another change of membership is under way: try again when it is done")))
@@ -144,7 +144,7 @@ extension RaftEngine {
 
     /// Appends the next step of a change, once the last configuration is committed (rule M1).
     mutating func advanceMembership() {
-        guard role == .leader, commitIndex >= termStart, configurations.count == 1 else { return }
+        guard role == .leader, commitIndex >= termStart, configurations.isSettled else { return }
         if let left = membership.leavingJoint() {
             // Any leader completes a joint configuration once both majorities have committed it (rule M3).
             append(left)
@@ -152,7 +152,7 @@ extension RaftEngine {
         }
         if change != nil {
             advanceChange()
-            if change != nil || configurations.count > 1 { return }
+            if change != nil || !configurations.isSettled { return }
         }
         if !isVoter {
             handOverFromOutside()

@@ -12,16 +12,6 @@ package struct Departure: Hashable, Sendable {
 // Members that leave the cluster. The leader tells a removed node of its removal; the node believes only a committed
 // configuration, and then stops (rules M4, M6).
 extension RaftEngine {
-    /// Whether this node was removed from the cluster: a committed configuration, later than the last one that named
-    /// this node, leaves it out. If the log no longer has the entry that named it, the configuration's record of former
-    /// members shows that there was one (rule M7).
-    package var isRemoved: Bool {
-        if removedBy != nil { return true }
-        guard committed.id > lastNamed, !configurations.contains(where: { $0.membership.slot(of: member) != nil })
-        else { return false }
-        return lastNamed != .zero || committed.membership.highestIncarnations.contains(member)
-    }
-
     /// Moves the progress of each member to its slot in the effective configuration. Removed members follow after the
     /// members, so that the leader can tell them of their removal.
     mutating func alignProgress() {
@@ -45,8 +35,10 @@ extension RaftEngine {
         // A removed node whose id now belongs to another incarnation does not exist any more.
         for var peer in known where membership.slot(of: peer.member.id) == nil && peer.member != member {
             if peer.departure == nil {
-                peer.departure = Departure(
-                    configuration: effective.id.index, addresses: addresses(of: peer.member))
+                let record = configurations.last(naming: peer.member)?.membership.members.first {
+                    $0.member == peer.member
+                }
+                peer.departure = Departure(configuration: effective.id.index, addresses: record?.addresses ?? [])
                 peer.times.departBy = now + 16 * options.electionTimeout.upperBound
             }
             aligned.append(peer)
@@ -56,14 +48,6 @@ extension RaftEngine {
         for slot in membership.members.indices where membership.members[slot].promoteWhenCaughtUp {
             _ = beginCatchUp(slot)
         }
-    }
-
-    /// Returns the addresses of a member in the last configuration that named it.
-    private func addresses(of member: Member) -> [String] {
-        for logged in configurations.reversed() {
-            if let slot = logged.membership.slot(of: member) { return logged.membership.members[slot].addresses }
-        }
-        return []
     }
 
     /// The nodes outside the configuration that a leader communicates with: new members and removed members.
@@ -121,7 +105,7 @@ extension RaftEngine {
     }
 
     mutating func receive(_ message: Removed, from sender: Member) {
-        let named = configurations.last { $0.membership.slot(of: member) != nil }?.id ?? lastNamed
+        let named = configurations.last(naming: member)?.id ?? configurations.lastNamed
         guard !isRemoved, named > .zero, message.configuration.index > named.index else { return }
         let isAnswer = message.answers == question || (message.answers == election.campaign && election.campaign > 0)
         guard isAnswer else {
@@ -130,7 +114,7 @@ extension RaftEngine {
             if message.answers == 0 { ask([sender.id] + others.map(\.id).filter { $0 != sender.id }) }
             return
         }
-        removedBy = message.configuration
+        configurations.recordRemoval(by: message.configuration)
         becomeFollower(of: nil)
         becameRemoved(by: message.configuration)
     }

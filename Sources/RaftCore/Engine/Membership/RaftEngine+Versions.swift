@@ -38,7 +38,7 @@ extension RaftEngine {
     package var settledVersion: Int {
         if role == .leader, handover == nil { return membership.machineVersion }
         // The first configuration of a cluster is in every log, also before a node knows that it is committed.
-        let settled = committed.membership.isEmpty ? configurations.first { !$0.membership.isEmpty } : committed
+        let settled = committed.membership.isEmpty ? configurations.all.first { !$0.membership.isEmpty } : committed
         return settled?.membership.machineVersion ?? 1
     }
 
@@ -78,7 +78,7 @@ extension RaftEngine {
 
     /// Raises the versions in use to the highest that every member knows. The configuration changes in nothing else.
     mutating func raiseVersions() {
-        guard !options.holdsVersion, configurations.count == 1, handover == nil, !hasDepartures else { return }
+        guard !options.holdsVersion, configurations.isSettled, handover == nil, !hasDepartures else { return }
         var next = membership
         next.versions = commonVersions
         if next.versions != membership.versions { append(next) }

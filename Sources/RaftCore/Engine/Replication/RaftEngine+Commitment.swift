@@ -125,7 +125,7 @@ extension RaftEngine {
         guard index > commitIndex else { return }
         precondition(index <= log.last.index, "only what is in the log is committed")
         commitIndex = index
-        if configurations.count > 1 { commitConfigurations() }
+        if !configurations.isSettled { commitConfigurations() }
         orderApply()
     }
 

@@ -195,8 +195,7 @@ extension RaftEngine {
         effects.append(.abandon(after: index))
         // A configuration ends when its entry is removed (rule M2).
         if effective.id.index > index {
-            let lowest = max(index, committed.id.index)
-            configurations.removeAll { $0.id.index > lowest }
+            configurations.truncate(after: index, for: member)
             configurationChanged()
         }
     }

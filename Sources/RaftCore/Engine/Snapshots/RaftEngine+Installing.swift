@@ -123,14 +123,9 @@ extension RaftEngine {
         snapshots.isDamaged = false
         snapshots.bytesAtLast = log.appendedBytes
         let wasRemoved = isRemoved
-        for logged in configurations where logged.id.index <= commitIndex {
-            if logged.membership.slot(of: member) != nil { lastNamed = logged.id }
-        }
         commitIndex = snapshot.last.index
-        // Only the snapshot's configuration remains. It is committed, and later than any other committed one (rule S4).
         let before = effective.id
-        configurations = [snapshot.configuration]
-        if snapshot.configuration.membership.slot(of: member) != nil { removedBy = nil }
+        configurations.reset(to: snapshot, for: member)
         if before != effective.id { effects.append(.trace(.configurationAdopted(effective.id, membership))) }
         configurationChanged()
         if isRemoved, !wasRemoved { becameRemoved(by: committed.id) }

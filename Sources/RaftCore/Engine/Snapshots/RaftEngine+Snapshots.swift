@@ -11,7 +11,7 @@ extension RaftEngine {
             let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
             isBetterSnapshot(at: applySubmitted), applySubmitted >= snapshots.lost, knowsOwnCopy,
             // The configuration at that position, unless a later committed one has already replaced it.
-            let logged = configurations.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
+            let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
         else { return false }
         let last = LogID(term: term, index: applySubmitted)
         snapshots.lastOrder += 1
