@@ -166,4 +166,11 @@ extension EngineLog {
     package func cachedEntries(from index: LogIndex, maxCount: Int) -> EntryBatch? {
         cache.entries(from: index, maxCount: maxCount, maxBytes: .max)
     }
+
+    /// Returns the highest index up to which this log may match one that has the entry `theirs` (rule L6).
+    func lastPossibleMatch(with theirs: LogID) -> LogIndex {
+        let index = min(theirs.index, last.index)
+        guard let own = terms.term(at: index), own > theirs.term else { return index }
+        return min(index, terms.lastIndex(withTermAtMost: theirs.term))
+    }
 }

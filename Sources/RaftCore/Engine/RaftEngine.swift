@@ -214,7 +214,7 @@ package struct RaftEngine: Hashable, Sendable {
         guard log.persisted(id) else { return }
         if let done = times.writes.firstIndex(where: { $0.id == id }) { times.writes.take(at: done) }
         log.evict(downTo: options.cacheBytes)
-        if room.isFull { noteRetried(id) }
+        if room.retried == id { retrySucceeded() }
         installationBecameDurable(id)
         endSnapshotCalls(of: id)
         if wasHardStatePending, !log.isHardStatePending { hardStateBecameDurable() }

@@ -57,6 +57,8 @@ package struct Times: Sendable {
         /// The time since which the peer would be a better leader than this node (rule T3).
         var betterSince: Instant?
 
+        func wasHeard(within span: UInt64, at now: Instant) -> Bool { lastHeard.map { now - $0 <= span } ?? false }
+
         /// Records that a message from the peer arrived.
         ///
         /// A peer that was silent for longer than `span`, for example during a network partition, is probed with the

@@ -95,7 +95,7 @@ extension RaftEngine {
             // A voter may not know yet that it belongs to the cluster, for example a founder that was down since the
             // cluster was formed. The others may have committed without it (rule M9), but a joint configuration may
             // need its vote.
-            if let cluster = hard.cluster { send(.adopt(Adopt(cluster: cluster)), to: peer) }
+            invite(peer)
             requestVote(of: peer, term: term.next, isPreVote: true)
         }
         countVotes()

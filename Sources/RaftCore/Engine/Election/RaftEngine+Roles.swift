@@ -92,11 +92,8 @@ extension RaftEngine {
     func hasLiveQuorum(within span: UInt64) -> Bool {
         let own = ownSlot
         return quorum.isSatisfied { slot in
-            if slot == own { return true }
-            guard slot < progress.count, !peers[slot].isSuspect, let heard = peers[slot].times.lastHeard else {
-                return false
-            }
-            return now - heard <= span
+            slot == own
+                || slot < progress.count && !peers[slot].isSuspect && peers[slot].times.wasHeard(within: span, at: now)
         }
     }
 

@@ -121,10 +121,6 @@ extension RaftEngine {
             offerSnapshot(to: slot)
             return
         }
-        var index = min(message.intact.index, log.last.index)
-        if let own = log.terms.term(at: index), own > message.intact.term {
-            index = min(index, log.terms.lastIndex(withTermAtMost: message.intact.term))
-        }
-        restart(slot, from: index.next)
+        restart(slot, from: log.lastPossibleMatch(with: message.intact).next)
     }
 }

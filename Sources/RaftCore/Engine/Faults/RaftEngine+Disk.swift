@@ -61,9 +61,8 @@ extension RaftEngine {
         health.room.retry(with: write)
     }
 
-    /// Ends the full state when the write that tests the disk is durable.
-    mutating func noteRetried(_ id: WriteID) {
-        guard room.retried == id else { return }
+    /// Clears `isFull` after a successful retry.
+    mutating func retrySucceeded() {
         times.diskBackoff = 0
         becameRoomy()
     }

@@ -78,7 +78,7 @@ extension RaftEngine {
     mutating func tellIfOutdated(_ peer: Member, answering number: UInt64 = 0) -> Bool {
         // If the recorded member still answers, `peer` is a different node that was started with the same id.
         guard role == .leader, let highest = highestIncarnation(above: peer),
-            !isHeard(peer.id)
+            !progress.indices.contains(where: { peers[$0].member.id == peer.id && isHeard($0) })
         else { return false }
         if number == 0 { effects.append(.trace(.outdatedIncarnationMet(peer, highest: highest))) }
         send(.outdatedIncarnation(OutdatedIncarnation(highest: highest, answers: number)), to: peer)
@@ -88,14 +88,6 @@ extension RaftEngine {
     /// Returns the highest incarnation known for the id of `peer`; nil if `peer` is not older than that.
     private func highestIncarnation(above peer: Member) -> Incarnation? {
         membership.highestIncarnations.first { $0.id == peer.id && $0 > peer }?.incarnation
-    }
-
-    /// Whether the recorded member with this id was heard from within an election timeout.
-    private func isHeard(_ id: NodeID) -> Bool {
-        progress.indices.contains { slot in
-            guard peers[slot].member.id == id, let heard = peers[slot].times.lastHeard else { return false }
-            return now - heard <= options.electionTimeout.upperBound
-        }
     }
 
     /// Takes the next incarnation, because the id of this node had a higher one before.

@@ -107,6 +107,19 @@ extension RaftEngine {
         membership.slot(of: member) != nil || committed.membership.slot(of: member) != nil
     }
 
+    /// Appends a configuration to this leader's log.
+    mutating func append(_ next: Membership) {
+        if let cluster = hard.cluster { append(entry(of: next, in: cluster)) }
+    }
+
+    /// Returns a configuration as the next entry of the log.
+    func entry(of membership: Membership, in cluster: ClusterID) -> EntryBatch {
+        var builder = EntryBatchBuilder(firstIndex: log.last.index.next)
+        let payload = MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership))
+        builder.append(.configuration, term: term, payload: payload)
+        return builder.finish()
+    }
+
     /// Puts the configurations in `batch` into effect. A configuration is in effect as soon as its entry is appended
     /// (rule M2).
     mutating func adoptConfigurations(in batch: EntryBatch) {

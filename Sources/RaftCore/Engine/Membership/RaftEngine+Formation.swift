@@ -144,11 +144,7 @@ extension RaftEngine {
         times.formation = .distantFuture
         hard.cluster = cluster
         hard.term = Term(1)
-        var builder = EntryBatchBuilder(firstIndex: 1)
-        builder.append(
-            .configuration, term: hard.term,
-            payload: MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership)))
-        let batch = builder.finish()
+        let batch = entry(of: membership, in: cluster)
         log.append(batch)
         configurations.append(LoggedMembership(id: log.last, membership: membership), for: member)
         persist(entries: batch, hardStateChanged: true)
@@ -180,6 +176,11 @@ extension RaftEngine {
     private func mayBeAdopted(by sender: Member) -> Bool {
         guard isPristine, !joining.isIdentityUnannounced else { return false }
         return formation?.members.contains { $0.id == sender.id } ?? true
+    }
+
+    /// Tells a member which cluster it belongs to, because it may not know that yet (rule M9).
+    mutating func invite(_ peer: Member) {
+        if let cluster = hard.cluster { send(.adopt(Adopt(cluster: cluster)), to: peer) }
     }
 
     private mutating func join(_ cluster: ClusterID) {

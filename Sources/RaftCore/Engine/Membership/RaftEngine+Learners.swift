@@ -12,10 +12,7 @@ package struct CatchUp: Hashable, Sendable {
 // Learners catch up before they become voters (D§4.2.1).
 extension RaftEngine {
     func hasCaughtUp(_ member: Member) -> Bool {
-        guard let slot = peerSlot(of: member), peers[slot].catchUp.isDone, !peers[slot].isSuspect,
-            let heard = peers[slot].times.lastHeard
-        else { return false }
-        return now - heard <= options.electionTimeout.upperBound
+        peerSlot(of: member).map { peers[$0].catchUp.isDone && isInTouch($0) } ?? false
     }
 
     /// Starts the first catch-up round of a learner. Returns true if it has already caught up.

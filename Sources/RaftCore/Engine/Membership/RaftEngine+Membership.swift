@@ -196,11 +196,7 @@ extension RaftEngine {
     private func missingQuorum(of next: Membership) -> String? {
         guard next.isJoint, next.members.count <= progress.count else { return nil }
         func answers(_ slot: Int) -> Bool {
-            if peers[slot].member == member { return true }
-            guard peers[slot].member == next.members[slot].member, !peers[slot].isSuspect,
-                let heard = peers[slot].times.lastHeard
-            else { return false }
-            return now - heard <= options.electionTimeout.upperBound
+            peers[slot].member == member || peers[slot].member == next.members[slot].member && isInTouch(slot)
         }
         guard !Quorum(incoming: next.quorum.incoming).isSatisfied(by: answers) else { return nil }
         let silent = next.quorum.incoming.filter { !answers($0) }.map { "\(next.members[$0].member.id)" }
@@ -233,15 +229,6 @@ extension RaftEngine {
             endChange(.failed(error.description))
             return nil
         }
-    }
-
-    mutating func append(_ next: Membership) {
-        guard let cluster = hard.cluster else { return }
-        var builder = EntryBatchBuilder(firstIndex: log.last.index.next)
-        builder.append(
-            .configuration, term: term,
-            payload: MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: next)))
-        append(builder.finish())
     }
 
     // MARK: The end of a call

@@ -31,10 +31,13 @@ extension RaftEngine {
     /// Returns the slot of a peer; nil if this node does not lead or does not know the peer.
     func peerSlot(of peer: Member) -> Int? { leadership.progress.firstIndex { $0.member == peer } }
 
-    func isInTouch(_ slot: Int) -> Bool {
-        guard !peers[slot].isSuspect, let heard = peers[slot].times.lastHeard else { return false }
-        return now - heard <= options.electionTimeout.upperBound
+    /// Returns whether a peer has answered within an election timeout.
+    func isHeard(_ slot: Int) -> Bool {
+        peers[slot].times.wasHeard(within: options.electionTimeout.upperBound, at: now)
     }
+
+    /// Returns whether a peer answers, and counts in quorums.
+    func isInTouch(_ slot: Int) -> Bool { !peers[slot].isSuspect && isHeard(slot) }
 
     /// The number of the last round of heartbeats that was started.
     var readRound: UInt64 { leadership.reads.round }

@@ -26,11 +26,7 @@ extension RaftEngine {
                 suspect(slot)
                 return
             }
-            var index = min(hint.index, log.last.index)
-            if let own = log.terms.term(at: index), own > hint.term {
-                index = min(index, log.terms.lastIndex(withTermAtMost: hint.term))
-            }
-            restart(slot, from: index.next)
+            restart(slot, from: log.lastPossibleMatch(with: hint).next)
         }
     }
 

@@ -149,10 +149,7 @@ extension RaftEngine {
         let backoff = max(peers[slot].times.probeBackoff, options.electionTimeout.lowerBound)
         peers[slot].times.probeAgain = now + backoff + roundTrip(to: slot)
         peers[slot].times.probeBackoff = min(2 * backoff, 8 * options.electionTimeout.upperBound)
-        // The peer may not know yet that it belongs to the cluster (rule M9).
-        if peers[slot].matchIndex == .zero, let cluster = hard.cluster {
-            send(.adopt(Adopt(cluster: cluster)), to: peers[slot].member)
-        }
+        if peers[slot].matchIndex == .zero { invite(peers[slot].member) }
         guard withEntries || peers[slot].nextIndex.previous < log.base.index else {
             return sendRequest(.empty, to: slot)
         }

@@ -52,10 +52,7 @@ extension RaftEngine {
         let probeDelay = max(peers[slot].times.probeBackoff, 4 * options.electionTimeout.upperBound)
         peers[slot].times.probeAgain = now + probeDelay
         peers[slot].times.probeBackoff = min(2 * probeDelay, 32 * options.electionTimeout.upperBound)
-        // The peer may not know yet that it belongs to the cluster (rule M9).
-        if peers[slot].matchIndex == .zero, let cluster = hard.cluster {
-            send(.adopt(Adopt(cluster: cluster)), to: peer)
-        }
+        if peers[slot].matchIndex == .zero { invite(peer) }
         sendChunk([], at: 0, of: transfers[transfer].snapshot, to: slot)
     }
 
