@@ -123,7 +123,7 @@ extension RaftEngine {
         effects.append(.trace(.peerRoomChanged(peers[slot].member.id, lacksRoom: lacksRoom)))
         guard peers[slot].mode != .snapshot else { return }
         if lacksRoom {
-            beginStream(slot)
+            peers[slot].beginStream()
             peers[slot].nextIndex = peers[slot].matchIndex.next
             peers[slot].isProbing = true
             peers[slot].times.stalledSince = nil

@@ -12,6 +12,11 @@ package enum ReadKind: Hashable, Sendable {
     case stale(atMost: UInt64)
     /// From a state of any age. The engine checks nothing.
     case anyAge
+
+    /// Returns the proof for a read whose state a quorum confirms to have been current at `instant`.
+    func proof(confirmedFor instant: Instant) -> ReadProof {
+        if case .stale(let atMost) = self { .age(since: instant, atMost: atMost) } else { .round }
+    }
 }
 
 /// The reason why the answer to a read is fresh enough.
@@ -67,7 +72,7 @@ struct PendingReads: Hashable, Sendable {
     /// The number of the last round that was started. No two rounds have the same number (rule R2).
     var round: UInt64 = 0
     /// The number of the last round that a quorum confirmed.
-    var confirmedRound: UInt64 = 0
+    private(set) var confirmedRound: UInt64 = 0
     /// Reads that arrived before this leader committed an entry of its term (rule C8).
     var held: [Held] = []
     /// Reads that wait for their round, in the order of their rounds.
@@ -83,5 +88,20 @@ struct PendingReads: Hashable, Sendable {
         let reads = Array(unconfirmed.prefix(count))
         unconfirmed.removeFirst(count)
         return reads
+    }
+
+    /// Removes the unconfirmed question of a peer, because it has asked another.
+    mutating func dropQuestion(of peer: Member) {
+        func isOfPeer(_ asker: ReadAsker) -> Bool {
+            if case .peer(let question) = asker { question.member == peer } else { false }
+        }
+        held.removeAll { isOfPeer($0.asker) }
+        unconfirmed.removeAll { isOfPeer($0.asker) }
+    }
+
+    /// Removes all reads, and returns their origins.
+    mutating func takeAll() -> [ReadAsker] {
+        defer { (held, unconfirmed, confirmed) = ([], [], []) }
+        return held.map(\.asker) + (unconfirmed + confirmed).map(\.asker)
     }
 }

@@ -18,16 +18,47 @@ struct FollowerReads: Hashable, Sendable {
     }
 
     /// The number of the last question. Each question has its own (rule R2).
-    var number: UInt64 = 0
+    private(set) var number: UInt64 = 0
     /// Whether a question to the leader is waiting for its answer. It covers the reads in `asked`.
-    var isAsking = false
-    var asked: [Read] = []
+    private(set) var isAsking = false
+    private(set) var asked: [Read] = []
     /// Reads that arrived after the question was sent.
-    var waiting: [Read] = []
+    private(set) var waiting: [Read] = []
     /// Reads with an answer from the leader, which wait until their index is ordered to be applied.
-    var answered: [Answered] = []
+    private(set) var answered: [Answered] = []
 
     var isEmpty: Bool { asked.isEmpty && waiting.isEmpty && answered.isEmpty }
+
+    mutating func add(_ read: Read) { waiting.append(read) }
+
+    /// Prepares one question for all unanswered reads. Returns false if there is nothing or no leader to ask.
+    mutating func ask(hasLeader: Bool) -> Bool {
+        asked += waiting
+        waiting = []
+        guard hasLeader, !asked.isEmpty else { return false }
+        number += 1
+        isAsking = true
+        return true
+    }
+
+    /// Stops waiting for the answer to the last question.
+    mutating func endQuestion() { isAsking = false }
+
+    /// Records the answer to the last question. If it has no index, its sender does not lead, and the reads wait again.
+    mutating func record(_ reply: ReadIndexReply) {
+        if let index = reply.index {
+            answered += asked.map { Answered(read: $0, index: index, proof: $0.kind.proof(confirmedFor: reply.asked)) }
+        } else {
+            waiting = asked + waiting
+        }
+        asked = []
+    }
+
+    /// Removes and returns the answered reads whose index is at most `index`.
+    mutating func takeAnswered(through index: LogIndex = LogIndex(.max)) -> [Answered] {
+        defer { answered.removeAll { $0.index <= index } }
+        return answered.filter { $0.index <= index }
+    }
 
     /// Removes and returns the reads that the leader has not answered.
     mutating func takeUnanswered() -> [Read] {
@@ -66,21 +97,20 @@ extension RaftEngine {
         // The driver turns other reads into this kind if they fail because another node leads, so this kind must not
         // fail for that reason.
         guard leader != nil || (kind == .follower && expectsLeader) else { return fail(read, .unconfirmed) }
-        followerReads.waiting.append(read)
+        followerReads.add(read)
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
         if !followerReads.isAsking { askLeader() }
     }
 
-    /// The longest time for which a follower waits for the answer to one question.
-    private var longestPatience: UInt64 { 6 * options.electionTimeout.lowerBound }
+    /// Stops waiting for an answer. The next question may take twice as long as this one, up to a limit.
+    private mutating func endQuestion() {
+        followerReads.endQuestion()
+        times.question.patience = min(2 * (now - times.question.asked), 6 * options.electionTimeout.lowerBound)
+    }
 
     /// Asks the leader for one read index for all waiting reads.
     private mutating func askLeader() {
-        followerReads.asked += followerReads.waiting
-        followerReads.waiting = []
-        guard let leader, !followerReads.asked.isEmpty else { return }
-        followerReads.number += 1
-        followerReads.isAsking = true
+        guard followerReads.ask(hasLeader: leader != nil), let leader else { return }
         times.question.asked = now
         times.followerReads = min(times.followerReads, now + options.electionTimeout.lowerBound)
         send(
@@ -94,21 +124,11 @@ extension RaftEngine {
         guard followerReads.isAsking, reply.number == followerReads.number, reply.start == hard.startCounter,
             sender == leader, role != .leader
         else { return }
-        followerReads.isAsking = false
-        times.question.patience = min(2 * (now - times.question.asked), longestPatience)
-        guard let index = reply.index else {
-            // The answering node does not lead. Ask again after a while, or when the leader changes.
-            followerReads.waiting = followerReads.asked + followerReads.waiting
-            followerReads.asked = []
-            return
-        }
+        endQuestion()
+        followerReads.record(reply)
+        // Without an index, ask again after a while, or when the leader changes.
+        guard let index = reply.index else { return }
         times.coming = Times.Confirmation(asked: reply.asked, index: index)
-        for read in followerReads.asked {
-            let proof: ReadProof =
-                if case .stale(let atMost) = read.kind { .age(since: reply.asked, atMost: atMost) } else { .round }
-            followerReads.answered.append(FollowerReads.Answered(read: read, index: index, proof: proof))
-        }
-        followerReads.asked = []
         releaseReads()
         if !followerReads.waiting.isEmpty { askLeader() }
     }
@@ -125,14 +145,10 @@ extension RaftEngine {
         guard !followerReads.answered.isEmpty else { return }
         // This node may have learned meanwhile that it is a witness, which has no state to read (rule X3).
         if isWitness {
-            for answered in followerReads.answered { fail(answered.read, .witness) }
-            followerReads.answered = []
+            for answered in followerReads.takeAnswered() { fail(answered.read, .witness) }
         }
-        let reached = applySubmitted
-        followerReads.answered.removeAll { answered in
-            guard answered.index <= reached else { return false }
+        for answered in followerReads.takeAnswered(through: applySubmitted) {
             effects.append(.readReady(answered.read.id, answered.proof))
-            return true
         }
         disarmFollowerReads()
     }
@@ -147,8 +163,7 @@ extension RaftEngine {
         }
         // Only the answer to the last question counts. On a long link, none would arrive if questions came too often.
         if followerReads.isAsking, now - times.question.asked >= times.question.patience {
-            followerReads.isAsking = false
-            times.question.patience = min(2 * (now - times.question.asked), longestPatience)
+            endQuestion()
         }
         if let leader, !followerReads.isAsking, !(followerReads.asked.isEmpty && followerReads.waiting.isEmpty) {
             let count = followerReads.asked.count + followerReads.waiting.count
@@ -170,7 +185,7 @@ extension RaftEngine {
             } else if leader == nil, read.kind != .follower {
                 fail(read, .notLeader(nil))
             } else {
-                followerReads.waiting.append(read)
+                followerReads.add(read)
             }
         }
         askLeader()
@@ -179,8 +194,7 @@ extension RaftEngine {
 
     mutating func failFollowerReads() {
         for read in followerReads.takeUnanswered() { fail(read, .fenced) }
-        for answered in followerReads.answered { effects.append(.readFailed(answered.read.id, .fenced)) }
-        followerReads.answered = []
+        for answered in followerReads.takeAnswered() { fail(answered.read, .fenced) }
         disarmFollowerReads()
     }
 

@@ -44,7 +44,7 @@ extension RaftEngine {
             return
         }
         // A round that starts after the read arrived confirms a state that is current now.
-        let proof: ReadProof = if case .stale(let atMost) = kind { .age(since: now, atMost: atMost) } else { .round }
+        let proof = kind.proof(confirmedFor: now)
         // A round that is already running started before this read, so it proves nothing for it.
         let round = readRound
         let isIdle = leadership.reads.confirmedRound == round
@@ -115,18 +115,13 @@ extension RaftEngine {
 
     /// Fails all reads that wait on this leader (rule R3).
     mutating func failReads(_ why: Rejection) {
-        func fail(_ asker: ReadAsker) {
+        for asker in leadership.reads.takeAll() {
             switch asker {
             case .call(let id): effects.append(.readFailed(id, why))
             // The peer then asks the next leader.
             case .peer(let question): answer(question, nil)
             }
         }
-        for read in reads.held { fail(read.asker) }
-        for read in reads.unconfirmed + reads.confirmed { fail(read.asker) }
-        leadership.reads.held = []
-        leadership.reads.unconfirmed = []
-        leadership.reads.confirmed = []
         if hasFailed { failFollowerReads() }
     }
 
@@ -141,11 +136,7 @@ extension RaftEngine {
             answer(asker, nil)
             return
         }
-        func isSuperseded(_ asker: ReadAsker) -> Bool {
-            if case .peer(let question) = asker { question.member == sender } else { false }
-        }
-        leadership.reads.held.removeAll { isSuperseded($0.asker) }
-        leadership.reads.unconfirmed.removeAll { isSuperseded($0.asker) }
+        leadership.reads.dropQuestion(of: sender)
         serve(.peer(asker), .follower)
     }
 

@@ -74,9 +74,9 @@ package struct Progress: Hashable, Sendable {
     package var nextIndex: LogIndex
     package var mode = Mode.probe
     /// The number of the current replication stream, from 1. Answers to an earlier stream are ignored (rule P3).
-    package var stream: UInt32 = 0
+    package private(set) var stream: UInt32 = 0
     /// The number of the last request in the stream.
-    package var sequence: UInt64 = 0
+    package private(set) var sequence: UInt64 = 0
     /// Whether a probe is waiting for its answer.
     var isProbing = false
     /// Whether the probe builds on this peer's own `matchIndex`. A conflict then means that the peer lost entries.
@@ -141,6 +141,21 @@ package struct Progress: Hashable, Sendable {
         }
         toldCommit = min(commit, nextIndex.previous)
     }
+
+    /// Starts a new stream, so that answers to earlier requests are ignored (rule P3).
+    mutating func beginStream() {
+        stream = stream == .max ? 1 : stream + 1
+        sequence = 0
+        times.request = Times.Followed()
+        mode = .probe
+        isProbing = false
+        isReading = false
+        acceptedIndex = .zero
+        inflight.removeAll()
+    }
+
+    /// Begins to send several requests at a time, because the probe has matched.
+    mutating func endProbe() { (isProbing, mode) = (false, .replicate) }
 
     /// Raises `matchIndex` to `index`, which must be higher.
     mutating func acknowledge(through index: LogIndex) {

@@ -13,10 +13,7 @@ extension RaftEngine {
         case .matched(let index):
             noteAcknowledged(request: reply.sequence, promise: reply.promise, by: slot)
             if !reply.lacksRoom {
-                if peers[slot].isProbing {
-                    peers[slot].isProbing = false
-                    peers[slot].mode = .replicate
-                }
+                if peers[slot].isProbing { peers[slot].endProbe() }
                 peers[slot].times.probeBackoff = 0
             }
             noteRoom(of: slot, lacksRoom: reply.lacksRoom)

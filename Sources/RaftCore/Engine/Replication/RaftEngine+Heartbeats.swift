@@ -107,8 +107,7 @@ extension RaftEngine {
         peers[slot].fitness = reply.fitness
         if peers[slot].isProbing, !reply.lacksRoom, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.
-            peers[slot].isProbing = false
-            peers[slot].mode = .replicate
+            peers[slot].endProbe()
         }
         if peers[slot].mode == .replicate {
             acknowledge(slot, through: reply.matched)

@@ -142,7 +142,7 @@ extension RaftEngine {
     /// Starts a new stream with one request, whose answer shows up to which point the logs agree. A peer that does not
     /// answer gets one probe at a time, at growing intervals (rule P5).
     mutating func probe(_ slot: Int, withEntries: Bool = true) {
-        beginStream(slot)
+        peers[slot].beginStream()
         peers[slot].isProbing = true
         peers[slot].probesOwnMatch =
             peers[slot].matchIndex > .zero && peers[slot].nextIndex.previous == peers[slot].matchIndex
@@ -162,21 +162,9 @@ extension RaftEngine {
         min(peers[slot].times.roundTrip ?? 0, options.electionTimeout.upperBound)
     }
 
-    /// Starts a new stream, so that answers to earlier requests are ignored (rule P3).
-    mutating func beginStream(_ slot: Int) {
-        peers[slot].stream = peers[slot].stream == .max ? 1 : peers[slot].stream + 1
-        peers[slot].sequence = 0
-        peers[slot].times.request = Times.Followed()
-        peers[slot].mode = .probe
-        peers[slot].isProbing = false
-        peers[slot].isReading = false
-        peers[slot].acceptedIndex = .zero
-        peers[slot].inflight.removeAll()
-    }
-
     /// Starts a new stream that continues from `next`.
     mutating func restart(_ slot: Int, from next: LogIndex) {
-        beginStream(slot)
+        peers[slot].beginStream()
         peers[slot].nextIndex = max(min(next, log.last.index.next), peers[slot].matchIndex.next)
         peers[slot].times.stalledSince = nil
         replicate(to: slot)

@@ -5,18 +5,33 @@ package struct SnapshotTransfer: Hashable, Sendable {
     package let member: Member
     package let snapshot: Snapshot
     /// The number of bytes that the peer has written.
-    package internal(set) var acknowledged: UInt64 = 0
+    package private(set) var acknowledged: UInt64 = 0
     var sent: UInt64 = 0
     /// Whether the peer has reported how much of the body it has.
     var isAccepted = false
     /// Whether storage is reading a chunk for this transfer.
     var isReading = false
     /// The offset of the last gap that the peer reported. Data after it is sent again only once.
-    var rewoundAt: UInt64?
+    private(set) var rewoundAt: UInt64?
 
     init(member: Member, snapshot: Snapshot) {
         self.member = member
         self.snapshot = snapshot
+    }
+
+    /// Continues at the offset that the peer asks for. Returns whether that is progress, or the report that the body is
+    /// complete.
+    mutating func resume(at offset: UInt64) -> Bool {
+        if !isAccepted || offset < acknowledged {
+            (isAccepted, acknowledged, sent, rewoundAt) = (true, offset, offset, nil)
+        } else if offset > acknowledged {
+            (acknowledged, sent, rewoundAt) = (offset, max(sent, offset), nil)
+        } else if offset < sent, rewoundAt != offset {
+            (sent, rewoundAt) = (offset, offset)
+        } else {
+            return offset >= snapshot.size
+        }
+        return true
     }
 }
 
@@ -30,7 +45,7 @@ extension RaftEngine {
         // A removed node gets a snapshot too: it contains the configuration without that node, and a node so far behind
         // cannot learn of its removal in another way.
         guard let newest = snapshots.newest else { return }
-        beginStream(slot)
+        peers[slot].beginStream()
         peers[slot].mode = .snapshot
         let transfer: Int
         if let known = transfers.firstIndex(where: { $0.member == peer }),
@@ -127,7 +142,12 @@ extension RaftEngine {
         switch reply.outcome {
         case .wants(let offset):
             guard offset <= transfers[at].snapshot.size else { return }
-            updateTransfer(at, to: slot, wanted: offset)
+            if leadership.transfers[at].resume(at: offset) {
+                // Progress extends the timeout (rule S6). A learner that receives a large state is not stuck (D§4.2.1).
+                peers[slot].times.advanced = now
+                peers[slot].times.probeBackoff = 0
+                peers[slot].times.probeAgain = now + 4 * options.electionTimeout.upperBound
+            }
             continueTransfer(to: slot)
         case .installed(let index):
             leadership.transfers.remove(at: at)
@@ -137,30 +157,5 @@ extension RaftEngine {
             effects.append(.trace(.snapshotDelivered(sender.id, reply.snapshot)))
             acknowledge(slot, through: index)
         }
-    }
-
-    /// Updates a transfer with the offset that the peer asks for. Any progress extends the timeout, and so does the
-    /// report that the body is complete (rule S6).
-    private mutating func updateTransfer(_ at: Int, to slot: Int, wanted offset: UInt64) {
-        let transfer = transfers[at]
-        if !transfer.isAccepted || offset < transfer.acknowledged {
-            leadership.transfers[at].isAccepted = true
-            leadership.transfers[at].acknowledged = offset
-            leadership.transfers[at].sent = offset
-            leadership.transfers[at].rewoundAt = nil
-        } else if offset > transfer.acknowledged {
-            leadership.transfers[at].acknowledged = offset
-            leadership.transfers[at].sent = max(transfer.sent, offset)
-            leadership.transfers[at].rewoundAt = nil
-        } else if offset < transfer.sent, transfer.rewoundAt != offset {
-            leadership.transfers[at].rewoundAt = offset
-            leadership.transfers[at].sent = offset
-        } else if offset < transfer.snapshot.size {
-            return
-        }
-        // A learner that is receiving a large state is not stuck (D§4.2.1).
-        peers[slot].times.advanced = now
-        peers[slot].times.probeBackoff = 0
-        peers[slot].times.probeAgain = now + 4 * options.electionTimeout.upperBound
     }
 }
