@@ -20,6 +20,7 @@ let nioSSL: [Target.Dependency] = [
     .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
 ]
 let sockets: [Target.Dependency] = ["RaftSockets", "RaftTLS", nioCore, nioPosix]
+let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
 let metrics = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
@@ -35,7 +36,7 @@ let sources: [Target] = [
     // Consensus.
     module("RaftMembership"),
     module("RaftCoding"),
-    module("RaftCore", ["RaftMembership", "RaftCoding", "RaftTracing"], c: "CRaftChecksum"),
+    module("RaftCore", ["RaftMembership", "RaftCoding", "RaftTracing", deque], c: "CRaftChecksum"),
     .target(name: "CRaftChecksum", path: "Sources/RaftCore/CRaftChecksum"),
 
     // Storage.
@@ -46,7 +47,7 @@ let sources: [Target] = [
         name: "CLMDB", path: "Sources/RaftStorageLMDB/CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
 
     // Network.
-    module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum"]),
+    module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum", deque]),
     module("RaftSockets", ["RaftCore", "RaftPlatform", nioCore]),
     module("RaftTLS", core + ["RaftPlatform", nioCore] + nioSSL),
 
@@ -199,6 +200,7 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
+        .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0", traits: maxLogLevels),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
