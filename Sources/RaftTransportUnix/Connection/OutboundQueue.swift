@@ -1,3 +1,4 @@
+import DequeModule
 import NIOCore
 import RaftCore
 
@@ -6,39 +7,32 @@ struct OutboundQueue {
     private struct Queue {
         let limit: Int
         private(set) var bytes = 0
-        /// Taken envelopes are replaced by nil, which releases their entries.
-        private var envelopes: [Envelope?] = []
-        /// The position of the first envelope that waits.
-        private var head = 0
+        private var envelopes = Deque<Envelope>()
+        /// The highest number of envelopes that the memory of the queue has held.
+        private var longest = 0
 
         init(limit: Int) { self.limit = limit }
 
-        var isEmpty: Bool { head == envelopes.count }
-        var count: Int { envelopes.count - head }
+        var isEmpty: Bool { envelopes.isEmpty }
+        var count: Int { envelopes.count }
         /// Nil when nothing waits.
-        var first: Envelope? { isEmpty ? nil : envelopes[head] }
+        var first: Envelope? { envelopes.first }
 
         mutating func append(_ envelope: Envelope, size: Int) -> Bool {
             // A single envelope always fits, so that one above the limit can leave.
             guard isEmpty || bytes + size <= limit else { return false }
             bytes += size
             envelopes.append(envelope)
+            longest = max(longest, envelopes.count)
             return true
         }
 
         /// Nil when nothing waits.
         mutating func takeFirst() -> Envelope? {
-            guard !isEmpty, let envelope = envelopes[head] else { return nil }
-            envelopes[head] = nil
+            guard let envelope = envelopes.popFirst() else { return nil }
             bytes -= FrameEncoder.estimatedSize(of: envelope)
-            head += 1
-            if isEmpty {
-                envelopes.removeAll(keepingCapacity: envelopes.count <= 4096)
-                head = 0
-            } else if head >= 1024, head * 2 > envelopes.count {
-                envelopes.removeFirst(head)
-                head = 0
-            }
+            // The memory of a burst is not kept.
+            if isEmpty, longest > 4096 { (envelopes, longest) = ([], 0) }
             return envelope
         }
     }
