@@ -77,7 +77,7 @@ let sources: [Target] = [
 
     // For tests, ours and those of users.
     module("RaftTesting", core + ["RaftPlatform", "CRaftChecksum", lifecycle, logging]),
-    module("RaftSimulation", core + ["RaftTesting", "RaftMemory"]),
+    module("RaftSimulation", core + [deque, "RaftTesting", "RaftMemory"]),
     module("RaftCrashRecorder", ["RaftTesting"], c: "CRaftCrashRecorder"),
     .target(name: "CRaftCrashRecorder", path: "Sources/RaftCrashRecorder/CRaftCrashRecorder"),
 

@@ -1,3 +1,4 @@
+import DequeModule
 import RaftCore
 
 /// A queue of events, sorted by time and then by insertion.
@@ -21,17 +22,16 @@ struct EventQueue<Event> {
     private var inserted: UInt64 = 0
     /// The time of the last removed event.
     private var now: UInt64 = 0
-    /// The events at `now`, from `head` on.
-    private var immediate: [Event?] = []
-    private var head = 0
+    /// The events at `now`.
+    private var immediate = Deque<Event>()
 
     init() {}
 
-    var isEmpty: Bool { head == immediate.count && heap.isEmpty }
+    var isEmpty: Bool { immediate.isEmpty && heap.isEmpty }
 
     /// The time of the next event.
     var next: Instant? {
-        if head < immediate.count { return Instant(nanoseconds: now) }
+        if !immediate.isEmpty { return Instant(nanoseconds: now) }
         return heap.isEmpty ? nil : Instant(nanoseconds: heap[0].at)
     }
 
@@ -67,14 +67,8 @@ struct EventQueue<Event> {
 
     mutating func removeFirst() -> (at: Instant, event: Event)? {
         // Events in the heap for this time were inserted before the immediate ones.
-        if head < immediate.count, heap.isEmpty || heap[0].at > now {
-            let event = immediate[head].take()
-            head += 1
-            if head == immediate.count {
-                immediate.removeAll(keepingCapacity: true)
-                head = 0
-            }
-            return event.map { (Instant(nanoseconds: now), $0) }
+        if heap.isEmpty || heap[0].at > now, let event = immediate.popFirst() {
+            return (Instant(nanoseconds: now), event)
         }
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         if !heap.isEmpty { sink(last) }
