@@ -1,14 +1,13 @@
+import DequeModule
 import RaftMembership
 
 /// The most recent entries, in memory, up to a limit in bytes. They serve the state machine and the peers that keep up.
 struct EntryCache: Hashable, Sendable {
-    private var batches: [EntryBatch] = []
-    /// The position of the first batch that was not evicted. The array is compacted from time to time.
-    private var head = 0
+    private var batches = Deque<EntryBatch>()
     private(set) var byteCount = 0
 
     /// The first index in the cache; nil if the cache is empty.
-    var firstIndex: LogIndex? { head < batches.count ? batches[head].firstIndex : nil }
+    var firstIndex: LogIndex? { batches.first?.firstIndex }
 
     mutating func append(_ batch: EntryBatch) {
         guard !batch.isEmpty else { return }
@@ -17,7 +16,7 @@ struct EntryCache: Hashable, Sendable {
     }
 
     mutating func truncate(after index: LogIndex) {
-        while head < batches.count, let last = batches.last, last.lastIndex > index {
+        while let last = batches.last, last.lastIndex > index {
             batches.removeLast()
             byteCount -= last.byteCount
             if last.firstIndex <= index {
@@ -25,22 +24,13 @@ struct EntryCache: Hashable, Sendable {
                 break
             }
         }
-        if head >= batches.count { removeAll() }
     }
 
     /// Evicts the oldest entries while the cache has more than `limit` bytes. Entries after `index` are not on disk
     /// yet, so they stay.
     mutating func evict(downTo limit: Int, through index: LogIndex) {
-        while byteCount > limit, head < batches.count, batches[head].lastIndex <= index {
-            byteCount -= batches[head].byteCount
-            batches[head] = .empty
-            head += 1
-        }
-        if head == batches.count {
-            removeAll()
-        } else if head > 32, head > batches.count / 2 {
-            batches.removeFirst(head)
-            head = 0
+        while byteCount > limit, !batches.isEmpty, batches[0].lastIndex <= index {
+            byteCount -= batches.removeFirst().byteCount
         }
     }
 
@@ -72,17 +62,10 @@ struct EntryCache: Hashable, Sendable {
         return EntryBatch.joining(parts)
     }
 
-    private mutating func removeAll() {
-        batches.clear()
-        head = 0
-        byteCount = 0
-    }
-
     private func position(of index: LogIndex) -> Int? {
-        guard head < batches.count, index >= batches[head].firstIndex, let last = batches.last,
-            index <= last.lastIndex
+        guard let firstIndex, index >= firstIndex, let last = batches.last, index <= last.lastIndex
         else { return nil }
-        var low = head
+        var low = 0
         var high = batches.count - 1
         // The entry is nearly always in one of the last batches. Checking these first avoids a search through cold
         // memory.
