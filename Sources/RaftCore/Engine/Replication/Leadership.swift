@@ -1,3 +1,4 @@
+import DequeModule
 package import RaftMembership
 
 /// The state that only a leader has. It is emptied when the leadership ends, after all waiting calls were answered.
@@ -172,11 +173,10 @@ package struct Inflight: Hashable, Sendable {
         var bytes: Int
     }
 
-    private var requests: [Request] = []
-    private var head = 0
+    private var requests = Deque<Request>()
     package private(set) var bytes = 0
 
-    package var count: Int { requests.count - head }
+    package var count: Int { requests.count }
 
     mutating func add(lastIndex: LogIndex, bytes: Int) {
         requests.append(Request(lastIndex: lastIndex, bytes: bytes))
@@ -185,26 +185,19 @@ package struct Inflight: Hashable, Sendable {
 
     /// Removes the requests whose entries are all at or below `index`.
     mutating func acknowledge(through index: LogIndex) {
-        while head < requests.count, requests[head].lastIndex <= index {
-            bytes -= requests[head].bytes
-            head += 1
-        }
-        if head == requests.count {
-            removeAll()
-        } else if head > 32, head > requests.count / 2 {
-            requests.removeFirst(head)
-            head = 0
+        while let first = requests.first, first.lastIndex <= index {
+            bytes -= first.bytes
+            requests.removeFirst()
         }
     }
 
     mutating func removeAll() {
-        requests.clear()
-        head = 0
+        requests.removeAll(keepingCapacity: true)
         bytes = 0
     }
 
     /// Calls `body` with the last index of each pending request, oldest first.
     func forEach(_ body: (_ lastIndex: LogIndex) -> Void) {
-        for request in requests[head...] { body(request.lastIndex) }
+        for request in requests { body(request.lastIndex) }
     }
 }
