@@ -55,7 +55,7 @@ def read_table():
 
 def check_mutations(replacements):
     """Checks that the table has a switch for each case of `Mutation`, and names no other mutation."""
-    cases = re.findall(r"\w+", " ".join(re.findall(r"^ +case (.*)", MUTATIONS.read_text(), re.M)))
+    cases = re.findall(r"\w+", " ".join(re.findall(r"^ +case ((?:\w+,\s*)*\w+)", MUTATIONS.read_text(), re.M)))
     # These switches have not moved to the table yet.
     switched = {name for path in Path("Sources").rglob("*.swift")
                 for name in re.findall(r"(?:breaks\(|mutation == )\.(\w+)", path.read_text())}
@@ -84,10 +84,11 @@ def switched_texts(replacements, paths):
         if len(named) != 1:
             replacement.fail(f"{len(named)} files are named {replacement.file}; there must be one")
             continue
-        words = " ".join(replacement.old).split()
-        matches = list(re.finditer(r"\s*".join(map(re.escape, words)), named[0].read_text()))
+        old = " ".join(replacement.old)
+        pattern = r"\s*".join(map(re.escape, re.findall(r"\w+|\S", old)))
+        matches = list(re.finditer(pattern, named[0].read_text()))
         if len(matches) != 1:
-            replacement.fail(f"{named[0]} has this text {len(matches)} times, not once: {' '.join(words)}")
+            replacement.fail(f"{named[0]} has this text {len(matches)} times, not once: {old}")
             continue
         edits.setdefault(named[0], []).append((matches[0].span(), replacement))
     texts = {}

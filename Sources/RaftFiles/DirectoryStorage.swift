@@ -12,23 +12,21 @@ final class DirectoryStorage: CompleteStorage {
     private let bodies: SnapshotFiles?
     /// The lock on the directory, or nil once closed.
     private let lock: Mutex<DirectoryLock?>
-    private let broken: MutationSwitch
     private let isSalvaging: Bool
 
     /// - Throws: `StorageError` code `locked` or `foreign`, or the error that `open` throws.
     init(
-        _ directory: DataDirectory, _ context: StorageContext, broken: MutationSwitch,
+        _ directory: DataDirectory, _ context: StorageContext,
         open: (String, StorageContext) throws -> any LogStorage
     ) throws {
         self.directory = directory
-        self.broken = broken
         isSalvaging = context.isSalvaging
         try directory.create()
-        let lock = broken.breaks(.openWithoutLock) ? nil : try DirectoryLock(directory: directory.path, for: .serve)
+        let lock = try DirectoryLock(directory: directory.path, for: .serve)
         owner = DirectoryOwner(node: context.node, clusterName: context.clusterName)
         try owner.claim(directory)
         inner = try directory.advising(salvaging: context.isSalvaging) { try open(directory.path, context) }
-        bodies = inner.snapshots == nil ? try SnapshotFiles(in: directory, broken: broken) : nil
+        bodies = inner.snapshots == nil ? try SnapshotFiles(in: directory) : nil
         self.lock = Mutex(lock)
     }
 
@@ -59,7 +57,6 @@ final class DirectoryStorage: CompleteStorage {
 
     func commit(_ batches: [StorageBatch]) throws {
         try bodies?.checkThatBodiesAreFinished(for: batches)
-        if broken.breaks(.forgetSnapshotBody) { bodies?.removeSuperseded(by: batches) }
         try inner.commit(batches)
         guard let bodies else { return }
         let snapshots = batches.filter { $0.snapshot != nil }.map {

@@ -21,16 +21,8 @@ extension StorageProvider {
         in directory: String, mark: String? = nil,
         open: @escaping @Sendable (_ directory: String, _ context: StorageContext) throws -> any LogStorage
     ) -> StorageProvider {
-        durable(in: directory, mark: mark, broken: MutationSwitch(), open: open)
-    }
-
-    /// - Parameter broken: The rule that is broken on purpose. None except in test builds.
-    package static func durable(
-        in directory: String, mark: String?, broken: MutationSwitch,
-        open: @escaping @Sendable (_ directory: String, _ context: StorageContext) throws -> any LogStorage
-    ) -> StorageProvider {
         StorageProvider(mark: mark.map { FileMarkStore(at: $0) } ?? FileMarkStore(beside: directory)) { context in
-            try DirectoryStorage(DataDirectory(directory), context, broken: broken, open: open)
+            try DirectoryStorage(DataDirectory(directory), context, open: open)
         }
     }
 }

@@ -33,9 +33,6 @@ public struct LMDBOptions: Sendable {
         diskSpace?() ?? DiskSpace(of: environment.descriptor)
     }
 
-    /// The rule that this storage breaks on purpose. None except in test builds.
-    var broken = MutationSwitch()
-
     /// The number of commits after which the committing thread copies them from the write-ahead log, so that tests are
     /// deterministic. When nil, a thread copies.
     var copyStep: UInt64?

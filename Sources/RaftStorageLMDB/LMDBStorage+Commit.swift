@@ -20,32 +20,23 @@ extension LMDBStorage {
         if hasPurged.exchange(false, ordering: .relaxed) { try compactForSnapshot() }
         let (environment, _) = try usable()
         let limit = try makeRoom(for: batches, isPromised: isPromised).limit
-        for part in batches.isEmpty ? [[]] : transactions(of: batches) {
-            func write(cleaning count: Int) throws {
-                try transact(through: environment, within: limit) { writer in
-                    for batch in part { try writer.apply(batch) }
-                    if let note { try writer.write(note) }
-                    try writer.clean(atMost: count)
-                }
-            }
-            do {
-                // Faster than entries are added. Otherwise the file would grow under load.
-                try write(cleaning: max(options.purgeStep, 2 * part.reduce(0) { $0 + $1.entries.count }))
-            } catch let error as StorageError where error.code == .full && isUsable {
-                // LMDB reuses a page only from the second transaction after the one that freed it.
-                try clean(through: environment)
-                try transact(through: environment) { writer in try writer.touch() }
-                try write(cleaning: 0)
+        func write(cleaning count: Int) throws {
+            try transact(through: environment, within: limit) { writer in
+                for batch in batches { try writer.apply(batch) }
+                if let note { try writer.write(note) }
+                try writer.clean(atMost: count)
             }
         }
+        do {
+            // Faster than entries are added. Otherwise the file would grow under load.
+            try write(cleaning: max(options.purgeStep, 2 * batches.reduce(0) { $0 + $1.entries.count }))
+        } catch let error as StorageError where error.code == .full && isUsable {
+            // LMDB reuses a page only from the second transaction after the one that freed it.
+            try clean(through: environment)
+            try transact(through: environment) { writer in try writer.touch() }
+            try write(cleaning: 0)
+        }
         if batches.contains(where: { $0.purgeThrough != nil }) { hasPurged.store(true, ordering: .relaxed) }
-    }
-
-    /// Groups batches into transactions: always one (rule L7), unless a test breaks that rule.
-    private func transactions(of batches: [StorageBatch]) -> [[StorageBatch]] {
-        if options.broken.breaks(.splitCommit) { return batches.map { [$0] } }
-        if options.broken.breaks(.splitBatch) { return batches.flatMap(\.parts).map { [$0] } }
-        return [batches]
     }
 
     /// Removes purged entries in steps. A failure is ignored, because later commits try again.
@@ -99,7 +90,6 @@ extension LMDBStorage {
                 // Nothing was written. The next start handles the damage, which a leader can repair (rule D3).
                 throw error
             } catch {
-                if options.broken.breaks(.ignoreFailedCommit) { return }
                 throw fail(
                     with: (error as? LMDBError)?.storageError(environment.path) ?? (error as? StorageError)
                         ?? StorageError(.io, "writing to \(environment.path) failed: \(error)"))

@@ -39,9 +39,6 @@ extension LMDBStorage {
             }
         }
         do {
-            if options.broken.breaks(.serveUnverified) {
-                return try EntryBatch(unverified: bytes, firstIndex: first, count: count)
-            }
             return try EntryBatch(verifying: bytes, firstIndex: first, count: count)
         } catch {
             let last = first + (count - 1)

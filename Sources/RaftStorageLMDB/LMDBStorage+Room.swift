@@ -98,7 +98,6 @@ extension LMDBStorage {
             }
         }
         guard refusal != 0 || target > limit, let left = left() else { return Room() }
-        if options.broken.breaks(.ignoreFullDisk) { return Room() }
         // The file cannot grow, but free pages within it may be enough.
         let allocated = min(disk.withLock { $0.allocated }, limit)
         let free = try directory.translating { try environment.freeBytes() }

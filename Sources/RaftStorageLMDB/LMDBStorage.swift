@@ -88,7 +88,7 @@ final class LMDBStorage: CompleteStorage {
         let (environment, _) = try usable()
         var recovered = try directory.translating {
             try environment.read { transaction in
-                try GroupReader(transaction, path: environment.path, broken: options.broken)
+                try GroupReader(transaction, path: environment.path)
                     .recover(group, with: waiting, progressed: progressed)
             }
         }
@@ -160,7 +160,6 @@ final class LMDBStorage: CompleteStorage {
     /// Stops using the environment (rule D2).
     /// - Returns: The error that every call throws from now on.
     func fail(with error: StorageError) -> StorageError {
-        if options.broken.breaks(.writeAfterFailedCommit) { return error }
         let failure = StorageError(
             error.code,
             """

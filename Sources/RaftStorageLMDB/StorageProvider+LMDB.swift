@@ -20,7 +20,7 @@ extension StorageProvider {
     public static func lmdb(
         at directory: String, mark: String? = nil, tracer: RaftTracer? = nil, options: LMDBOptions = LMDBOptions()
     ) -> StorageProvider {
-        durable(in: directory, mark: mark, broken: options.broken) { directory, context in
+        durable(in: directory, mark: mark) { directory, context in
             let lmdb = try LMDBStorage(
                 in: DataDirectory(directory), context: context, tracer: tracer ?? context.tracer, options: options)
             return try WriteAheadLogStorage.open(lmdb, options: options)

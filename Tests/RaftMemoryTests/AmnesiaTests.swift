@@ -9,30 +9,11 @@ struct MemoryAmnesiaTests {
     typealias Register = MemoryClusterTests.Register
 
     private func start(
-        _ id: NodeID, _ storage: MemoryStorage, mark: MemoryMarkStore? = nil, on network: MemoryNetwork,
-        options: RaftOptions = RaftOptions()
+        _ id: NodeID, _ storage: MemoryStorage, mark: MemoryMarkStore? = nil, on network: MemoryNetwork
     ) async throws -> Raft<Register> {
         try await Raft.start(
-            Register(), as: id, storage: .memory(storage).marked(by: mark), transport: .memory("\(id)", on: network),
-            options: options)
+            Register(), as: id, storage: .memory(storage).marked(by: mark), transport: .memory("\(id)", on: network))
     }
-
-    #if TestBuild
-        @Test("With the switch that ignores marks, an emptied node starts as a new one: the fault to detect (M10)")
-        func ignoredMark() async throws {
-            let mark = MemoryMarkStore()
-            let network = MemoryNetwork()
-            var options = RaftOptions()
-            options.mutation = .ignoreMark
-            var members: Set<Member> = []
-            for _ in 1...2 {
-                let node = try await start(1, MemoryStorage(), mark: mark, on: network, options: options)
-                members.insert(await node.status().member)
-                await node.shutdown()
-            }
-            #expect(members.count == 2)
-        }
-    #endif
 
     @Test("An emptied member comes back as a learner with a new incarnation, and votes once promoted (M10)")
     func comesBack() async throws {

@@ -239,15 +239,15 @@ struct ClusterRecoveryTests {
     }
 
     @Test("A kill or a power cut at any moment leaves the old or the new data, and either starts (Q1, L7)")
-    func crashes() throws {
-        let (problems, outcomes) = try crashes(breaking: MutationSwitch())
+    func anyMoment() throws {
+        let (problems, outcomes) = try crashes()
         #expect(problems == [])
         #expect(outcomes[false] ?? 0 > 10 && outcomes[true] ?? 0 > 5, "\(outcomes)")
     }
 
     @Test("After a crash, outdated data still counts as outdated unless the recovery was complete (Q1, M10)")
     func crashesOfAmnesiac() throws {
-        let (problems, outcomes) = try crashes(breaking: MutationSwitch(), isAmnesiac: true)
+        let (problems, outcomes) = try crashes(isAmnesiac: true)
         #expect(problems == [])
         #expect(outcomes[false] ?? 0 > 10 && outcomes[true] ?? 0 > 5, "\(outcomes)")
     }
@@ -268,18 +268,17 @@ struct ClusterRecoveryTests {
     #if TestBuild
         @Test(
             "The crash test detects a recovery that is not atomic (Q1)",
+            .enabled(if: Mutation.hasSwitches),
             arguments: [Mutation.recoverInTwoCommits])
-        func switches(rule: Mutation) throws {
-            #expect(try !crashes(breaking: MutationSwitch(rule)).problems.isEmpty)
+        func switches(rule: Mutation) async throws {
+            #expect(try await !rule.during { try crashes() }.problems.isEmpty)
             #expect(MutationCatalogue.modules[rule] != nil && rule.rule == "Q1")
         }
     #endif
 
     /// Tries every state that a crash during a recovery can leave. Returns the states that are neither the old one nor
     /// the new one, and the number of those that are the new one.
-    private func crashes(
-        breaking broken: MutationSwitch, isAmnesiac: Bool = false
-    ) throws -> (problems: [String], outcomes: [Bool: Int]) {
+    private func crashes(isAmnesiac: Bool = false) throws -> (problems: [String], outcomes: [Bool: Int]) {
         let hard = try prepare(withSnapshot: true)
         if isAmnesiac {
             // The node has voted since.
@@ -292,7 +291,6 @@ struct ClusterRecoveryTests {
         let inodes = before.files.keys.reduce(into: [:]) { $0[$1] = FileIdentity(of: "\(place.path)/\($1)")?.inode }
         let recording = try #require(CrashRecorder.systemCalls.start(place.path))
         let recovery = try open()
-        recovery.broken = broken
         try recovery.recover(Tape(), as: Self.beginning)
         let calls = recording.calls()
         recording.stop()

@@ -170,13 +170,13 @@ struct CompactionTests {
         func close() { inner.close() }
     }
 
-    private static func suite(_ broken: MutationSwitch = MutationSwitch()) -> StorageConformance {
+    private static func suite() -> StorageConformance {
         var options = StorageConformanceOptions()
         options.recorder = .systemCalls
         options.scratchFiles = ["LOCK"]
         // A compaction makes many system calls, and is the same after each commit.
         options.crashedCommits = 4
-        let storage = TemporaryDirectory.options { $0.broken = broken }
+        let storage = TemporaryDirectory.options()
         return StorageConformance(options: options) { directory in
             try StorageProvider.durable(in: directory) { directory, context in
                 CompactingStorage(
@@ -201,10 +201,12 @@ struct CompactionTests {
     }
 
     #if TestBuild
-        @Test("The conformance suite detects a new file that is used before it is durable (D14)")
+        @Test(
+            "The conformance suite detects a new file that is used before it is durable (D14)",
+            .enabled(if: Mutation.hasSwitches))
         func switches() async throws {
             let property = ConformanceProperty.powerLostAtAnyCall
-            let report = await Self.suite(MutationSwitch(.compactWithoutSync)).check(only: [property.name])
+            let report = await Mutation.compactWithoutSync.during { await Self.suite().check(only: [property.name]) }
             #expect(!report.isConforming)
         }
     #endif

@@ -8,11 +8,9 @@ import Testing
 
 @Suite("The LMDB storage and the conformance suite")
 struct ConformanceTests {
-    /// Returns the suite for a storage that breaks at most one rule.
+    /// Returns the suite for this storage.
     /// - Parameter isShort: Whether to crash only in the first commit. That misses some broken rules.
-    static func suite(
-        _ broken: MutationSwitch = MutationSwitch(), withWriteAheadLog: Bool, isShort: Bool = false
-    ) -> StorageConformance {
+    static func suite(withWriteAheadLog: Bool, isShort: Bool = false) -> StorageConformance {
         var options = StorageConformanceOptions()
         options.recorder = .systemCalls
         options.keepsReserve = true
@@ -30,7 +28,6 @@ struct ConformanceTests {
             // Some crashes then come while commits are only in the write-ahead log, and others while they are copied.
             options.writeAheadLogBytes = withWriteAheadLog ? 1 << 16 : 0
             options.copyStep = 3
-            options.broken = broken
             return try StorageProvider.lmdb(at: directory, options: options)
                 .open(StorageContext(node: 1, clusterName: "test"))
         }

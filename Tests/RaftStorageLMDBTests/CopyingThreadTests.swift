@@ -16,10 +16,9 @@ struct CopyingThreadTests {
 
     init() throws { place = try TemporaryDirectory() }
 
-    private static func options(_ broken: MutationSwitch = MutationSwitch()) -> LMDBOptions {
+    private static func options() -> LMDBOptions {
         TemporaryDirectory.options {
             $0.writeAheadLogBytes = 1 << 16
-            $0.broken = broken
         }
     }
 
@@ -51,8 +50,8 @@ struct CopyingThreadTests {
     }
 
     /// - Throws: `Loss` for the first crash that loses a commit.
-    private func crashAtEachCall(breaking broken: MutationSwitch) throws {
-        let storage = try place.open(Self.options(broken))
+    private func crashAtEachCall() throws {
+        let storage = try place.open(Self.options())
         let before = try DirectoryImage(of: place.data, skipping: ["LOCK"])
         let inodes = before.inodes(in: place.data)
         let recording = try #require(CrashRecorder.systemCalls.start(place.data))
@@ -79,13 +78,15 @@ struct CopyingThreadTests {
     }
 
     @Test("A kill or a power failure at any call of either thread loses nothing (D1, D9)", .disabled(if: isSanitized))
-    func crashes() throws { try crashAtEachCall(breaking: MutationSwitch()) }
+    func crashes() throws { try crashAtEachCall() }
 
     #if TestBuild
-        @Test("That test detects a copy that is not durable (D9)", .disabled(if: isSanitized))
-        func switches() throws {
-            let error = #expect(throws: (any Error).self) {
-                try crashAtEachCall(breaking: MutationSwitch(.commitWithoutMetaSync))
+        @Test(
+            "That test detects a copy that is not durable (D9)", .enabled(if: Mutation.hasSwitches),
+            .disabled(if: isSanitized))
+        func switches() async {
+            let error = await #expect(throws: (any Error).self) {
+                try await Mutation.commitWithoutMetaSync.during { try crashAtEachCall() }
             }
             // A start may also refuse the damaged files.
             #expect(error is Loss || (error as? StorageError)?.code == .damaged)

@@ -25,11 +25,11 @@
 
         @Test(
             "The conformance suite detects each rule that is broken on purpose (D1-D4, D7, D10, D12, D13, L7, L8, M10)",
-            arguments: properties + writeAheadLogProperties)
+            .enabled(if: Mutation.hasSwitches), arguments: properties + writeAheadLogProperties)
         func property(rule: Mutation, property: ConformanceProperty) async throws {
-            let report = await ConformanceTests.suite(
-                MutationSwitch(rule), withWriteAheadLog: Self.writeAheadLogProperties.contains { $0.0 == rule }
-            ).check(only: [property.name])
+            let suite = ConformanceTests.suite(
+                withWriteAheadLog: Self.writeAheadLogProperties.contains { $0.0 == rule })
+            let report = await rule.during { await suite.check(only: [property.name]) }
             let failure = try #require(report.failures.first, "\(rule) (\(rule.rule)) is not noticed")
             // An unexpected error of the suite itself would not prove that the fault was detected.
             #expect(!failure.message.contains("unexpected error"), "\(failure)")

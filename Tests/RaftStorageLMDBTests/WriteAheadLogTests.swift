@@ -19,22 +19,17 @@ struct WriteAheadLogTests {
 
     /// Returns options for a write-ahead log of 16 blocks.
     /// - Parameter step: The number of commits after which they are copied to LMDB. When nil, a thread copies.
-    private static func options(
-        copyStep step: UInt64? = 1000, breaking broken: MutationSwitch = MutationSwitch()
-    ) -> LMDBOptions {
+    private static func options(copyStep step: UInt64? = 1000) -> LMDBOptions {
         TemporaryDirectory.options {
             $0.writeAheadLogBytes = 1 << 16
             $0.copyStep = step
-            $0.broken = broken
         }
     }
 
     /// Commits one entry after the other, and returns the files as a killed process leaves them.
-    private func killed(
-        afterCommits count: Int, of term: Term = 1, breaking broken: MutationSwitch = MutationSwitch()
-    ) throws -> DirectoryImage {
+    private func killed(afterCommits count: Int, of term: Term = 1) throws -> DirectoryImage {
         let place = try TemporaryDirectory()
-        let storage = try place.open(Self.options(breaking: broken))
+        let storage = try place.open(Self.options())
         defer { storage.close() }
         for index in 1...count {
             try storage.commit([
@@ -47,13 +42,11 @@ struct WriteAheadLogTests {
     }
 
     /// Returns what the next process finds in `image`.
-    private func found(
-        in image: DirectoryImage, breaking broken: MutationSwitch = MutationSwitch()
-    ) throws -> RecoveredGroup {
+    private func found(in image: DirectoryImage) throws -> RecoveredGroup {
         let other = try TemporaryDirectory()
         mkdir(other.path + "/node", 0o700)
         try image.write(to: other.data)
-        return try other.recovered(.first, Self.options(breaking: broken))
+        return try other.recovered(.first, Self.options())
     }
 
     /// Changes a byte in the record at a block of the write-ahead log.
@@ -82,13 +75,13 @@ struct WriteAheadLogTests {
     }
 
     /// Returns the last entry that a start finds after more commits than the write-ahead log has blocks.
-    private func lastAfterWrapping(breaking broken: MutationSwitch) throws -> LogIndex {
-        try found(in: killed(afterCommits: 40, breaking: broken)).terms.last.index
+    private func lastAfterWrapping() throws -> LogIndex {
+        try found(in: killed(afterCommits: 40)).terms.last.index
     }
 
     @Test("Blocks are used again only when their records are in LMDB (D9)")
     func wrapping() throws {
-        #expect(try lastAfterWrapping(breaking: MutationSwitch()) == 40)
+        #expect(try lastAfterWrapping() == 40)
     }
 
     @Test("The write-ahead log ends before a torn record, but a missing one before others is reported (D11)")
@@ -136,14 +129,15 @@ struct WriteAheadLogTests {
     }
 
     #if TestBuild
-        @Test("These tests detect each rule that is broken on purpose (D8, D9, D11)")
-        func switches() throws {
-            let last = try? lastAfterWrapping(breaking: MutationSwitch(.reuseUncopied))
+        @Test(
+            "These tests detect each rule that is broken on purpose (D8, D9, D11)", .enabled(if: Mutation.hasSwitches))
+        func switches() async throws {
+            let last = try? await Mutation.reuseUncopied.during { try lastAfterWrapping() }
             #expect(last != 40)
 
             var image = try killed(afterCommits: 9)
             try spoil(&image, block: 3)
-            #expect(try found(in: image, breaking: MutationSwitch(.ignoreLostRecord)).terms.last.index == 2)
+            #expect(try await Mutation.ignoreLostRecord.during { try found(in: image) }.terms.last.index == 2)
 
             let other = try TemporaryDirectory()
             try other.open(Self.options()).close()
@@ -154,7 +148,7 @@ struct WriteAheadLogTests {
             mixed.files["raft.mdb"] = try DirectoryImage(of: other.data, skipping: Self.scratch).files["raft.mdb"]
             storage.close()
             #expect(throws: StorageError.self) { try found(in: mixed) }
-            #expect(try found(in: mixed, breaking: MutationSwitch(.takeForeignWriteAheadLog)).terms.last.index == 9)
+            #expect(try await Mutation.takeForeignWriteAheadLog.during { try found(in: mixed) }.terms.last.index == 9)
         }
     #endif
 

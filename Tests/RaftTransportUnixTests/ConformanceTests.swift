@@ -11,9 +11,9 @@ struct ConformanceTests {
         case tcp
     }
 
-    /// Returns the suite for a transport that breaks at most one rule.
+    /// Returns the suite for this transport.
     static func suite(
-        _ family: Family, _ broken: MutationSwitch = MutationSwitch(),
+        _ family: Family,
         options: TransportConformanceOptions = TransportConformanceOptions()
     ) -> TransportConformance {
         TransportConformance(options: options) { endpoint in
@@ -22,9 +22,7 @@ struct ConformanceTests {
                 case .unix: "unix:\(endpoint.directory)/\(endpoint.node).sock"
                 case .tcp: "tcp:127.0.0.1:\(endpoint.port)"
                 }
-            var options = UnixTransportOptions.allowingTCP
-            options.connections.broken = broken
-            return TransportSite(.unix(listeningOn: [address], options: options), at: address)
+            return TransportSite(.unix(listeningOn: [address], options: .allowingTCP), at: address)
         }
     }
 

@@ -68,7 +68,6 @@ extension MachineApplier {
         guard let waiter = waiters.take(at: index) else { return nil }
         // A proposal succeeds only if its own entry was committed, so the terms must match too (rule W3).
         if waiter.id.term == batch.term(at: position) { return waiter.proposal }
-        if options.breaks(.succeedByIndex) { return waiter.proposal }
         tally.fail(waiter.proposal, RaftError(.unknown, "another entry was committed at index \(index)"))
         return nil
     }
@@ -84,9 +83,6 @@ extension MachineApplier {
                     state.applied = index
                     if let call { keep(output, of: call) }
                     if let proposal { succeed(proposal, output, at: index) }
-                }
-                if options.breaks(.applyTwice) {
-                    if position == batch.count - 1 { try? machine.apply(encoded: command) { _ in } }
                 }
             }
         } catch {
@@ -104,10 +100,6 @@ extension MachineApplier {
             state.applied = index
             if let call { keep(refusal, of: call) }
             proposal?.fail(RaftError(.refused, refusal.description))
-            return
-        }
-        if options.breaks(.skipFailedCommand) {
-            state.applied = index
             return
         }
         let reason = error is UndecodableCommand ? "\(error)" : "the machine failed: \(error)"

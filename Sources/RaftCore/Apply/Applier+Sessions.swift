@@ -18,10 +18,7 @@ extension MachineApplier {
         let index = batch.firstIndex + position
         let proposal = takeProposal(position, of: batch, &waiters)
         var expired = 0
-        if var time = extensions.leaderTime {
-            if options.breaks(.expireByLocalClock) { time = clock() }
-            expired += state.sessions.advance(to: time)
-        }
+        if let time = extensions.leaderTime { expired += state.sessions.advance(to: time) }
         defer { sessionsChanged(expired, at: index) }
         advance(to: index)
         guard let call = extensions.call else {
@@ -29,14 +26,7 @@ extension MachineApplier {
             state.applied = index
             return
         }
-        var verdict = state.sessions.begin(call)
-        if options.breaks(.applyRepeated) {
-            if case .repeated = verdict { verdict = .execute }
-        }
-        if options.breaks(.executeExpired) {
-            if verdict == .refused(.expired) { verdict = .execute }
-        }
-        switch verdict {
+        switch state.sessions.begin(call) {
         case .execute: try execute(position, of: batch, proposal, of: .client(call))
         case .repeated(let result):
             state.applied = index
@@ -57,14 +47,8 @@ extension MachineApplier {
         _ = takeProposal(position, of: batch, &waiters)
         advance(to: index)
         state.record = nil
-        var run = call.run
-        if options.breaks(.answerOtherMembers) { run = forwarded.run ?? run }
-        let proposal = forwarded.take(call.serial, of: run)
-        var verdict = state.sessions.members.begin(call)
-        if options.breaks(.applyForwardedAgain) {
-            if case .repeated = verdict { verdict = .execute }
-        }
-        switch verdict {
+        let proposal = forwarded.take(call.serial, of: call.run)
+        switch state.sessions.members.begin(call) {
         case .execute: try execute(position, of: batch, proposal, of: .member(call))
         case .repeated(let result):
             state.applied = index

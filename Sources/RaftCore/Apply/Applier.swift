@@ -176,9 +176,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         self.tally = tally
         self.forwarded = forwarded
         self.crashes = crashes
-        var barrier = crashes.barrier
-        if options.breaks(.forgetCrashes) { barrier = nil }
-        self.barrier = barrier
+        barrier = crashes.barrier
         self.logEnd = logEnd
         release = MachineRelease(of: machine)
         self.clock = clock
@@ -287,7 +285,6 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         state.isRestoring = false
         restoration.exchange(with: &machine)
         state.sessions = restoration.sessions
-        if options.breaks(.loseSessions) { state.sessions = SessionTable() }
         state.record = nil
         state.applied = restoration.snapshot.last.index
         state.cluster = restoration.snapshot.cluster
@@ -324,10 +321,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 return
             }
             guard !state.isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
-            var isHalted = state.condition == .halted
-            if options.breaks(.readHalted) { isHalted = false }
             // By now the driver knows of the halt. Its error names the leader.
-            guard !isHalted else { return report(.unproven(read)) }
+            guard state.condition != .halted else { return report(.unproven(read)) }
             // Take the state first, and then check the clock again (rule R4).
             let seen = machine
             switch gate?.verdict(on: proof) ?? .holds {

@@ -12,12 +12,8 @@ final class ReadGate: Sendable {
     private let environment: any RuntimeEnvironment
     /// The end of the lease on the node's clock; 0 while this node has no lease.
     private let leaseEnd = Atomic<UInt64>(0)
-    private let looksAgain: Bool
 
-    init(environment: any RuntimeEnvironment, options: EngineOptions) {
-        self.environment = environment
-        looksAgain = !options.breaks(.leaseWithoutSecondLook)
-    }
+    init(environment: any RuntimeEnvironment) { self.environment = environment }
 
     /// Publishes the end of the lease. The driver calls this before it sends anything that could end the lease early
     /// (rule R5).
@@ -28,10 +24,7 @@ final class ReadGate: Sendable {
     func verdict(on proof: ReadProof) -> Verdict {
         switch proof {
         case .round: return .holds
-        case .lease:
-            if environment.now().rawValue < leaseEnd.load(ordering: .acquiring) { return .holds }
-            if !looksAgain { return .holds }
-            return .needsQuorum
+        case .lease: return environment.now().rawValue < leaseEnd.load(ordering: .acquiring) ? .holds : .needsQuorum
         case .age(let since, let atMost):
             let age = environment.now() - since
             return age <= atMost ? .holds : .tooStale(age: age)

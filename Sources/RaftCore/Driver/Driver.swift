@@ -97,7 +97,7 @@ package final class Driver: @unchecked Sendable {
             storage: storage, group: engine.group, environment: environment, pulse: pulse
         ) { handle.post(.snapshot($0)) }
         machine = MachineAccess(
-            gate: ReadGate(environment: environment, options: options), base: engine.log.base.index)
+            gate: ReadGate(environment: environment), base: engine.log.base.index)
         machine.applier = makeApplier(self)
     }
 

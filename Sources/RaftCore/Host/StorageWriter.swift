@@ -109,10 +109,6 @@ final class StorageWriter: Job {
                     if !persisted.isEmpty { report(.persisted(persisted)) }
                     if let outcome, !outcome.refused.isEmpty { report(.refused(outcome.refused, outcome.reason)) }
                 } catch {
-                    if options.breaks(.goOnAfterFailedWrite) {
-                        report(.persisted(work.ids))
-                        continue
-                    }
                     // The first failure is final: nothing after it counts (rule D2).
                     queue.withLock { $0.hasFailed = true }
                     report(.failed(error))
@@ -140,22 +136,9 @@ final class StorageWriter: Job {
 
     private func commit(_ batches: [StorageBatch]) throws {
         let start = clock()
-        try write(batches)
+        try storage.commit(batches)
         let took = clock() - start
         measured.withLock { $0.record(took) }
-    }
-
-    private func write(_ batches: [StorageBatch]) throws {
-        if options.breaks(.tearCommit) {
-            for batch in batches { for part in batch.parts { try storage.commit([part]) } }
-            return
-        }
-        do {
-            try storage.commit(batches)
-        } catch {
-            guard options.breaks(.retryFailedSync) else { throw error }
-            try storage.commit([])
-        }
     }
 
     private func perform(_ read: Read) {

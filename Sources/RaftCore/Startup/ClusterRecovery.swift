@@ -34,8 +34,6 @@ package final class ClusterRecovery {
     private let mark: (any MarkStore)?
     /// The latest incarnation in the mark.
     private let marked: Incarnation
-    /// The rule that is broken on purpose, in test builds only.
-    package var broken = MutationSwitch()
 
     /// Opens the storage of a stopped node and verifies the data.
     /// - Throws: `StorageError`: `locked` while a node uses it, `foreign`, `damaged`, `tooNew`, `io`.
@@ -252,11 +250,7 @@ package final class ClusterRecovery {
         let hard = HardState(
             cluster: whole.cluster, member: whole.configuration.membership.members[0].member,
             startCounter: startCounter, term: last.term, commitHint: last.index)
-        var batch = StorageBatch(group: .first, snapshot: whole, purgeThrough: whole.last, hardState: hard)
-        if broken.breaks(.recoverInTwoCommits) {
-            try storage.commit([StorageBatch(group: .first, hardState: hard)])
-            batch.hardState = nil
-        }
+        let batch = StorageBatch(group: .first, snapshot: whole, purgeThrough: whole.last, hardState: hard)
         try storage.commit(changes + [batch])
         do {
             try mark?.write(NodeMark(hard, last: last))

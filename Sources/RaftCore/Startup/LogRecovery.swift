@@ -12,10 +12,6 @@ public struct LogRecovery: Sendable {
     private var firstFault: String?
     private var copy: LogCopy?
     private var mayHideConfiguration = false
-    #if TestBuild
-        /// The rule that is broken on purpose.
-        package var mutation: Mutation?
-    #endif
 
     /// Starts the recovery of a log.
     /// - Parameter base: The position before the first entry in storage; zero if no entry was ever purged.
@@ -30,7 +26,7 @@ public struct LogRecovery: Sendable {
     public mutating func visit(_ entry: UnsafeRawBufferPointer) throws(StorageError) {
         let index = next
         do {
-            let header = try verify(entry)
+            let header = try EntryHeader.verify(entry)
             guard header.totalLength == entry.count else { throw StorageError.truncated }
             guard header.index == index else { throw StorageError.notContiguous }
             guard header.term >= lastTerm, header.term > .zero else { throw StorageError.termDecreases }
@@ -90,13 +86,6 @@ public struct LogRecovery: Sendable {
     private func checkDamage() throws(StorageError) {
         guard let damage, damage.spans.count > DamagedTail.maximumSpans else { return }
         throw StorageError(.damaged, "\(firstFault ?? "damage"), and too many other entries are damaged too")
-    }
-
-    private func verify(_ entry: UnsafeRawBufferPointer) throws(StorageError) -> EntryHeader {
-        #if TestBuild
-            if mutation == .skipChecksums { return try EntryHeader(entry) }
-        #endif
-        return try EntryHeader.verify(entry)
     }
 
     /// Ends the recovery and returns the group.

@@ -30,7 +30,6 @@ package final class MarkedStorage: CompleteStorage {
     private let store: any MarkStore
     private let node: NodeID
     private let group: GroupID
-    private let isIgnored: Bool
     private let tracer: RaftTracer
     private let state = Mutex(State())
     /// Changed only while `state` is locked.
@@ -39,18 +38,15 @@ package final class MarkedStorage: CompleteStorage {
     private let writing = Mutex(())
 
     /// Creates a storage that keeps a mark for `inner`.
-    /// - Parameters:
-    ///   - group: The group whose term, vote and log the mark contains.
-    ///   - isIgnored: Whether marks are written but not compared with the data, for `Mutation.ignoreMark`.
+    /// - Parameter group: The group whose term, vote and log the mark contains.
     package init(
         _ inner: any LogStorage, mark store: any MarkStore, node: NodeID, group: GroupID = .first,
-        isIgnored: Bool = false, tracer: RaftTracer = .silent
+        tracer: RaftTracer = .silent
     ) {
         self.inner = inner
         self.store = store
         self.node = node
         self.group = group
-        self.isIgnored = isIgnored
         self.tracer = tracer
     }
 
@@ -71,7 +67,7 @@ package final class MarkedStorage: CompleteStorage {
         guard group == self.group else { return recovered }
         let mark = try readMark()
         let objection = mark?.objection(to: recovered, of: node, location: store.location, data: inner.place?.path)
-        if let mark, !isIgnored, let error = objection {
+        if let mark, let error = objection {
             guard error.code == .amnesiac else { throw error }
             recovered.amnesia = Amnesia(mark: mark, error: error)
         }
@@ -85,7 +81,7 @@ package final class MarkedStorage: CompleteStorage {
         let isLaterIncarnation = mark.map {
             $0.member.incarnation < recovered.hardState?.member.incarnation ?? .unknown
         }
-        let isSuspended = !isIgnored && isLaterIncarnation ?? false || recovered.amnesia != nil
+        let isSuspended = isLaterIncarnation ?? false || recovered.amnesia != nil
         if isSuspended {
             recovered.wayToBeginAnew = NodeMark.wayToBeginAnew(data: inner.place?.path, mark: store.location)
         }

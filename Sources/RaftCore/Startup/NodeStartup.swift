@@ -148,8 +148,7 @@ package struct NodeStartup: Sendable {
                 node: node, clusterName: clusterName, tracer: tracer.scoped(to: "storage"),
                 progressed: { [liveness] in liveness.recovered() }))
         guard let mark = provider.mark else { return storage }
-        return MarkedStorage(
-            storage, mark: mark, node: node, isIgnored: options.breaks(.ignoreMark), tracer: tracer)
+        return MarkedStorage(storage, mark: mark, node: node, tracer: tracer)
     }
 
     /// Opens the counter of crashes in the machine, and reports the last one.

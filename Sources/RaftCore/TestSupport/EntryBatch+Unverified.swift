@@ -12,25 +12,27 @@ extension EntryBatch {
             upper: other.count)
     }
 
-    /// Creates a batch of `count` entries of which only the lengths are checked, for the switch that breaks rule D3.
-    package init(unverified bytes: [UInt8], firstIndex: LogIndex, count: Int) throws(StorageError) {
-        var offsets: [UInt32] = [0]
-        let damage: StorageError? = bytes.withUnsafeBytes { buffer in
-            var offset = 0
-            do throws(StorageError) {
-                for _ in 0..<count {
-                    offset += try EntryHeader(UnsafeRawBufferPointer(rebasing: buffer[offset...])).totalLength
-                    guard offset <= buffer.count else { throw .truncated }
-                    offsets.append(UInt32(offset))
+    #if TestBuild
+        /// Creates a batch of `count` entries of which only the lengths are checked, for the switch that breaks rule D3.
+        package init(unverified bytes: [UInt8], firstIndex: LogIndex, count: Int) throws(StorageError) {
+            var offsets: [UInt32] = [0]
+            let damage: StorageError? = bytes.withUnsafeBytes { buffer in
+                var offset = 0
+                do throws(StorageError) {
+                    for _ in 0..<count {
+                        offset += try EntryHeader(UnsafeRawBufferPointer(rebasing: buffer[offset...])).totalLength
+                        guard offset <= buffer.count else { throw .truncated }
+                        offsets.append(UInt32(offset))
+                    }
+                    return nil
+                } catch {
+                    return error
                 }
-                return nil
-            } catch {
-                return error
             }
+            if let damage { throw damage }
+            self.init(
+                storage: Storage(bytes: bytes, offsets: offsets, firstIndex: firstIndex, isPlain: false),
+                lower: 0, upper: count)
         }
-        if let damage { throw damage }
-        self.init(
-            storage: Storage(bytes: bytes, offsets: offsets, firstIndex: firstIndex, isPlain: false),
-            lower: 0, upper: count)
-    }
+    #endif
 }

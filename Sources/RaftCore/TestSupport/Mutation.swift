@@ -1,10 +1,11 @@
 import RaftMembership
+import Synchronization
 
 /// A rule that can be broken on purpose, to show that the tests notice it.
 ///
-/// These switches exist only in test builds (package trait `TestBuild`). In any other build `breaks` is always false,
-/// and the optimiser removes the branch. At most one rule is broken at a time. The switch is part of the node's
-/// options, so that parallel runs do not affect each other.
+/// The sources have no switches: `make prove` adds them to a copy, from the table in `Tools/RaftProof/Switches`. At most
+/// one rule is broken at a time. The engine and the driver take it from the node's options, so that parallel runs do
+/// not affect each other. Storage and transport take it from ``during(_:)``.
 package enum Mutation: String, CaseIterable, Sendable {
     // Votes and terms.
     case grantVoteBeforePersist, requestVotesBeforePersist, forgetVoteOnStepDown, compareLogsByIndex, countLateVotes
@@ -65,6 +66,21 @@ package enum Mutation: String, CaseIterable, Sendable {
 
     /// Whether this build was made from the copy of the sources that has the switches.
     package static let hasSwitches = false
+
+    private static let inProcess = Mutex<Mutation?>(nil)
+
+    /// Breaks this rule in every storage and transport of the process while `body` runs. No other test may run meanwhile.
+    package func during<Result>(_ body: () async throws -> Result) async rethrows -> Result {
+        Self.inProcess.withLock {
+            precondition($0 == nil, "run tests that break rules with --no-parallel")
+            $0 = self
+        }
+        defer { Self.inProcess.withLock { $0 = nil } }
+        return try await body()
+    }
+
+    /// Returns whether storages and transports break the rule on purpose.
+    package static func breaks(_ rule: Mutation) -> Bool { inProcess.withLock { $0 == rule } }
 }
 
 extension EngineOptions {

@@ -22,18 +22,13 @@ final class SnapshotFileWriter: SnapshotWriter {
     private let descriptor: Descriptor
     private let file: SnapshotFile
     private let directory: DataDirectory
-    private let broken: MutationSwitch
     private let state: Mutex<State>
 
     /// - Parameter size: The number of bytes already in the file.
-    init(
-        _ descriptor: consuming Descriptor, _ file: SnapshotFile, in directory: DataDirectory, size: UInt64 = 0,
-        broken: MutationSwitch
-    ) {
+    init(_ descriptor: consuming Descriptor, _ file: SnapshotFile, in directory: DataDirectory, size: UInt64 = 0) {
         self.descriptor = descriptor
         self.file = file
         self.directory = directory
-        self.broken = broken
         state = Mutex(State(size: size, pushed: size, synced: size))
     }
 
@@ -62,9 +57,7 @@ final class SnapshotFileWriter: SnapshotWriter {
                 throw StorageError(
                     .misuse, "\(descriptor.path), with \(state.size) bytes, is not snapshot \(snapshot.id)")
             }
-            if !broken.breaks(.snapshotWithoutSync) {
-                try trusting(&state) { () throws(StorageError) in try descriptor.synchronize() }
-            }
+            try trusting(&state) { () throws(StorageError) in try descriptor.synchronize() }
             let finished = directory.path(of: SnapshotFile(.finished(snapshot.id), of: file.group))
             let isAnew = try !directory.exists(finished)
             try directory.rename(descriptor.path, to: finished)

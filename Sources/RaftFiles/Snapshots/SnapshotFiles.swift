@@ -10,15 +10,13 @@ import Synchronization
 /// complete. A start removes all other files except partly received bodies, which save a transfer.
 final class SnapshotFiles: SnapshotStore {
     private let directory: DataDirectory
-    private let broken: MutationSwitch
     private let isClosed = Atomic(false)
     /// Bodies found at the start for which it is not yet known whether the log names them.
     private let found: Mutex<[SnapshotFile]>
 
     /// Removes unfinished bodies that the previous process was writing.
-    init(in directory: DataDirectory, broken: MutationSwitch) throws {
+    init(in directory: DataDirectory) throws {
         self.directory = directory
-        self.broken = broken
         var found: [SnapshotFile] = []
         for file in try directory.snapshotFiles() where !file.isPart {
             if file.id == nil { try directory.remove(directory.path(of: file)) } else { found.append(file) }
@@ -31,8 +29,7 @@ final class SnapshotFiles: SnapshotStore {
         let file = SnapshotFile(.building, of: group)
         let path = directory.path(of: file)
         try directory.remove(path)
-        return SnapshotFileWriter(
-            try Descriptor(opening: path, O_WRONLY | O_CREAT | O_EXCL), file, in: directory, broken: broken)
+        return SnapshotFileWriter(try Descriptor(opening: path, O_WRONLY | O_CREAT | O_EXCL), file, in: directory)
     }
 
     func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter {
@@ -47,7 +44,7 @@ final class SnapshotFiles: SnapshotStore {
             try part.resize(to: snapshot.size)
             size = snapshot.size
         }
-        return SnapshotFileWriter(part, file, in: directory, size: size, broken: broken)
+        return SnapshotFileWriter(part, file, in: directory, size: size)
     }
 
     func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader {

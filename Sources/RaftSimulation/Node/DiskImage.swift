@@ -145,9 +145,6 @@ package struct DiskImage: Sendable {
     /// - Parameter vouches: whether the storage knows the end of the log independently of the entries, as some do.
     func recover(mutation: Mutation?, vouches: Bool = true) throws -> RecoveredGroup {
         var recovery = LogRecovery(base: base)
-        #if TestBuild
-            recovery.mutation = mutation
-        #endif
         for batch in batches {
             for position in 0..<batch.count where batch.firstIndex + position > base.index {
                 try batch.withUnsafeBytes(ofEntryAt: position) { try recovery.visit($0) }

@@ -21,7 +21,7 @@ struct DirectoryOpening {
             if let loss = try directory.lossOfEnvironment() { throw StorageError(.damaged, loss) }
             try create()
             try directory.remove(directory.dirtyFlag)
-        } else if !options.broken.breaks(.trustNames) {
+        } else {
             // The previous process may have died after it renamed the environment but before it synced the name.
             do {
                 try directory.synchronize()
@@ -31,13 +31,9 @@ struct DirectoryOpening {
                 throw error
             }
         }
-        var dirty = try directory.exists(directory.dirtyFlag)
-        if options.broken.breaks(.ignoreDirtyFlag) { dirty = false }
+        let dirty = try directory.exists(directory.dirtyFlag)
         // A dirty environment is never written to. It is copied, and the copy is verified.
-        let used =
-            dirty
-            ? try repair(salvaging: salvaging)
-            : try inspect(directory.environment, settling: !options.broken.breaks(.trustPageCache))
+        let used = dirty ? try repair(salvaging: salvaging) : try inspect(directory.environment, settling: true)
         return try openEnvironment(directory.environment, .readWrite, used: used)
     }
 
@@ -142,7 +138,7 @@ struct DirectoryOpening {
         let file = try Descriptor(opening: directory.fresh, O_RDWR | O_CREAT | O_TRUNC)
         file.disableCopyOnWrite()
         try directory.translating { try environment.copy(to: file.number) }
-        if !options.broken.breaks(.compactWithoutSync) { try file.synchronize() }
+        try file.synchronize()
         let pages = try PageFile(opening: directory.fresh)
         let used = Int(pages.usedBytes)
         if let damage = PageVerifier.verify(pages).damage.first {
@@ -160,7 +156,7 @@ struct DirectoryOpening {
             let wanted = max(options.initialMapSize, used + used / 4 + (1 << 20) + options.reserve)
             return try LMDBEnvironment(
                 path: path, at: present, access: access, mapSize: max(used, min(wanted, options.maximumMapSize)),
-                maximumTables: options.maximumGroups, broken: options.broken)
+                maximumTables: options.maximumGroups)
         } catch {
             throw error.storageError(path)
         }

@@ -8,14 +8,10 @@ struct GroupReader {
     let main: MDB_dbi
     /// The environment's path, for error messages.
     let path: String
-    private let broken: MutationSwitch
 
-    init(
-        _ transaction: Transaction, path: String, broken: MutationSwitch = MutationSwitch()
-    ) throws(LMDBError) {
+    init(_ transaction: Transaction, path: String) throws(LMDBError) {
         self.transaction = transaction
         self.path = path
-        self.broken = broken
         main = try transaction.openMain()
     }
 
@@ -143,10 +139,6 @@ struct GroupReader {
             snapshot = waiting.state.snapshot
         }
         var recovery = LogRecovery(base: record.base)
-        #if TestBuild
-            if broken.breaks(.recoverUnverified) { recovery.mutation = .skipChecksums }
-            if broken.breaks(.serveUnverified) { recovery.mutation = .skipChecksums }
-        #endif
         if let table = try transaction.open(Schema.entries(group), creating: false) {
             let cursor = try Cursor(transaction, table)
             var item = try cursor.seek(from: record.base.index.next)

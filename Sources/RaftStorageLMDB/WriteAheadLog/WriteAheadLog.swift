@@ -29,25 +29,21 @@ final class WriteAheadLog: @unchecked Sendable {
     /// The number of blocks.
     let blocks: Int
     private let file: Descriptor
-    private let broken: MutationSwitch
     /// The records whose blocks must not be used again, oldest first.
     private var records: [Record] = []
     /// The block after the last record.
     private var next = 1
 
-    private init(_ file: consuming Descriptor, environment: UInt64, blocks: Int, broken: MutationSwitch) {
+    private init(_ file: consuming Descriptor, environment: UInt64, blocks: Int) {
         self.file = file
         self.environment = environment
         self.blocks = blocks
-        self.broken = broken
     }
 
     /// Creates the file, or replaces it. It is full of zeros and synced before it gets its name, because a sync costs
     /// twice as much while a file grows.
     /// - Throws: `StorageError`; code `full` or `refused` if there is no new file.
-    static func create(at path: String, environment: UInt64, blocks: Int, broken: MutationSwitch) throws
-        -> WriteAheadLog
-    {
+    static func create(at path: String, environment: UInt64, blocks: Int) throws -> WriteAheadLog {
         let file = try Descriptor.replacing(path) { file in
             file.disableCopyOnWrite()
             let zeros = [UInt8](repeating: 0, count: 256 * blockSize)
@@ -59,11 +55,11 @@ final class WriteAheadLog: @unchecked Sendable {
             }
             try header(environment, blocks: blocks).withUnsafeBytes { try file.write($0, at: 0) }
         }
-        return WriteAheadLog(file, environment: environment, blocks: blocks, broken: broken)
+        return WriteAheadLog(file, environment: environment, blocks: blocks)
     }
 
     /// Opens the write-ahead log of an environment. Returns nil if it is missing, was cut, or belongs to another one.
-    static func open(at path: String, environment: UInt64, broken: MutationSwitch) throws -> WriteAheadLog? {
+    static func open(at path: String, environment: UInt64) throws -> WriteAheadLog? {
         // Not from `access`, which would follow a link.
         try Descriptor.checkPlain(path)
         guard access(path, F_OK) == 0 else { return nil }
@@ -72,9 +68,8 @@ final class WriteAheadLog: @unchecked Sendable {
         let expected = header(environment, blocks: blocks)
         var found = [UInt8](repeating: 0, count: expected.count)
         _ = try found.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
-        if broken.breaks(.takeForeignWriteAheadLog) { found = expected }
         guard blocks >= 2, found == expected else { return nil }
-        return WriteAheadLog(file, environment: environment, blocks: blocks, broken: broken)
+        return WriteAheadLog(file, environment: environment, blocks: blocks)
     }
 
     static func header(_ environment: UInt64, blocks: Int) -> [UInt8] {
@@ -107,13 +102,11 @@ final class WriteAheadLog: @unchecked Sendable {
             } catch { return error }
         }
         if let error { throw error }
-        if !broken.breaks(.writeAheadLogWithoutSync) {
-            do {
-                try file.synchronizeData()
-            } catch {
-                // Final also if there was no room, because the record may be on disk.
-                throw StorageError(.io, error.message)
-            }
+        do {
+            try file.synchronizeData()
+        } catch {
+            // Final also if there was no room, because the record may be on disk.
+            throw StorageError(.io, error.message)
         }
         records.append(Record(number: number, start: start))
         next = start + count
@@ -128,7 +121,7 @@ final class WriteAheadLog: @unchecked Sendable {
         try bytes.withUnsafeBytes { bytes in
             for start in 1..<blocks {
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[(start * Self.blockSize)...])
-                guard let (number, content) = Self.record(rest, of: environment, broken: broken) else { continue }
+                guard let (number, content) = Self.record(rest, of: environment) else { continue }
                 if number == numbers.lowerBound { records = [Record(number: numbers.upperBound, start: start)] }
                 guard number == numbers.upperBound else { continue }
                 let count = (Self.frameSize + content.count + Self.blockSize - 1) / Self.blockSize
@@ -176,12 +169,11 @@ final class WriteAheadLog: @unchecked Sendable {
 
     /// Returns the record at the start of `bytes`, or nil if there is no whole one.
     static func record(
-        _ bytes: UnsafeRawBufferPointer, of environment: UInt64, broken: MutationSwitch
+        _ bytes: UnsafeRawBufferPointer, of environment: UInt64
     ) -> (number: UInt64, content: UnsafeRawBufferPointer)? {
         var reader = ByteReader(bytes)
         // A command may hold the bytes of a record, but not the number of the environment, which is a secret.
-        var owner = try? reader.read(UInt64.self)
-        if broken.breaks(.takeForeignWriteAheadLog) { owner = environment }
+        let owner = try? reader.read(UInt64.self)
         guard owner == environment, let number = try? reader.read(UInt64.self),
             let length = try? reader.read(UInt32.self), bytes.count >= frameSize + Int(length)
         else { return nil }

@@ -18,13 +18,11 @@ struct WriteAheadLogContent {
     private(set) var discarded: String?
 
     private let environment: UInt64
-    private let broken: MutationSwitch
 
     /// Reads the records after the last one that `note` names. Changes nothing.
-    init(of path: String, after note: WriteAheadLogNote, broken: MutationSwitch = MutationSwitch()) throws {
+    init(of path: String, after note: WriteAheadLogNote) throws {
         last = note.record
         environment = note.environment
-        self.broken = broken
         // Not from `access`, which would follow a link.
         try Descriptor.checkPlain(path)
         guard access(path, F_OK) == 0 else {
@@ -44,8 +42,7 @@ struct WriteAheadLogContent {
                 }
             } catch { failure = error }
         }
-        var isOwn = blocks >= 2 && bytes.starts(with: WriteAheadLog.header(environment, blocks: blocks))
-        if broken.breaks(.takeForeignWriteAheadLog) { isOwn = true }
+        let isOwn = blocks >= 2 && bytes.starts(with: WriteAheadLog.header(environment, blocks: blocks))
         if !isOwn {
             // Each record names its environment and has a checksum, so those that are left can still be used.
             damage =
@@ -64,7 +61,7 @@ struct WriteAheadLogContent {
         var (lastInFile, end) = (last, WriteAheadLog.blockSize)
         for start in stride(from: WriteAheadLog.blockSize, to: bytes.count, by: WriteAheadLog.blockSize) {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[start...])
-            guard let whole = WriteAheadLog.record(rest, of: environment, broken: broken) else {
+            guard let whole = WriteAheadLog.record(rest, of: environment) else {
                 others.append(rest)
                 continue
             }
@@ -81,7 +78,6 @@ struct WriteAheadLogContent {
             }
             last += 1
         }
-        if broken.breaks(.ignoreLostRecord) { return }
         guard found.isEmpty else {
             damage =
                 "\(path) is damaged: record \(last + 1) is missing and \(found.count) later records exist, so "
@@ -105,6 +101,6 @@ struct WriteAheadLogContent {
         guard owner == environment else { return false }
         var mended = Array(bytes.prefix(WriteAheadLog.frameSize + Int(bytes.number(16, UInt32.self))))
         withUnsafeBytes(of: (last + 1).littleEndian) { mended.replaceSubrange(8..<16, with: $0) }
-        return mended.withUnsafeBytes { WriteAheadLog.record($0, of: environment, broken: broken) != nil }
+        return mended.withUnsafeBytes { WriteAheadLog.record($0, of: environment) != nil }
     }
 }

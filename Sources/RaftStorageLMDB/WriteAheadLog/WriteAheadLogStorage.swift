@@ -30,24 +30,22 @@ final class WriteAheadLogStorage: CompleteStorage {
         let path = lmdb.directory.writeAheadLog
         try lmdb.directory.remove(path + ".new")
         var note = lmdb.writeAheadLogNote ?? WriteAheadLogNote(environment: .random(in: 1...UInt64.max))
-        var wal = try WriteAheadLog.open(at: path, environment: note.environment, broken: options.broken)
+        var wal = try WriteAheadLog.open(at: path, environment: note.environment)
         if note.isInUse {
-            let content = try WriteAheadLogContent(of: path, after: note, broken: options.broken)
+            let content = try WriteAheadLogContent(of: path, after: note)
             if let damage = content.damage, !lmdb.isSalvaging { throw StorageError(.damaged, damage) }
             if let notice = content.discarded { lmdb.tracer.notice(.storageDiscarded, notice, fields: [.path(path)]) }
-            var (batches, last) = (content.batches, content.last)
-            if options.broken.breaks(.forgetWriteAheadLog) { (batches, last) = ([], note.record) }
-            if last > note.record {
-                note.record = last
+            if content.last > note.record {
+                note.record = content.last
                 do {
-                    try lmdb.commit(batches, noting: note, isPromised: true)
+                    try lmdb.commit(content.batches, noting: note, isPromised: true)
                 } catch let error as StorageError where error.code == .full && lmdb.isUsable {
                     guard content.damage == nil, let wal else { throw error }
-                    return try resume(lmdb, with: batches, in: wal, through: note)
+                    return try resume(lmdb, with: content.batches, in: wal, through: note)
                 }
             }
             if let damage = content.damage { return SalvagedStorage(lmdb, damage: damage) }
-        } else if !isEmpty(path, after: note, options) {
+        } else if !isEmpty(path, after: note) {
             // An older copy of the environment was put back. These records would mix with new ones (rule D8).
             wal = nil
         }
@@ -58,8 +56,7 @@ final class WriteAheadLogStorage: CompleteStorage {
             // After a failed sync, the blocks of the old file may be bad.
             wal = nil
             do {
-                wal = try WriteAheadLog.create(
-                    at: path, environment: note.environment, blocks: blocks, broken: options.broken)
+                wal = try WriteAheadLog.create(at: path, environment: note.environment, blocks: blocks)
             } catch let error as StorageError where error.code == .io {
                 // The name of the new file may not be durable, so the next start must not trust it (rule D2).
                 throw lmdb.fail(with: error)
@@ -92,10 +89,8 @@ final class WriteAheadLogStorage: CompleteStorage {
     }
 
     /// Returns whether the write-ahead log at `path` is intact, and has no record that the environment lacks.
-    private static func isEmpty(_ path: String, after note: WriteAheadLogNote, _ options: LMDBOptions) -> Bool {
-        guard let content = try? WriteAheadLogContent(of: path, after: note, broken: options.broken) else {
-            return false
-        }
+    private static func isEmpty(_ path: String, after note: WriteAheadLogNote) -> Bool {
+        guard let content = try? WriteAheadLogContent(of: path, after: note) else { return false }
         return content.damage == nil && content.last == note.record
     }
 
@@ -136,10 +131,9 @@ final class WriteAheadLogStorage: CompleteStorage {
         _ = try lmdb.usable()
         guard let wal = wal.withLock({ $0 }) else { return }
         // Everything that could refuse the commit comes before its record is written (rule D12).
-        let isUnchecked = options.broken.breaks(.writeAheadLogUnchecked)
-        let states = isUnchecked ? batches.map { _ in GroupState() } : try check(batches)
+        let states = try check(batches)
         let hasEntries = batches.contains { !$0.entries.isEmpty }
-        let room = isUnchecked || !hasEntries ? LMDBStorage.Room() : try makeRoom(for: batches)
+        let room = hasEntries ? try makeRoom(for: batches) : LMDBStorage.Room()
         // Repairs are rare, and the entries around them are in LMDB.
         guard room.isCertain, wal.suits(batches), batches.allSatisfy(\.repairs.isEmpty) else {
             return try copier.commitDirectly(batches)
@@ -149,7 +143,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         var blocks: Int?
         do {
             while blocks == nil {
-                wal.release(through: options.broken.breaks(.reuseUncopied) ? copier.last : copier.lastCopied)
+                wal.release(through: copier.lastCopied)
                 blocks = try wal.append(batches, as: copier.last + 1, leaving: spare)
                 if blocks == nil { try copier.copyAll() }
             }
@@ -252,9 +246,7 @@ final class WriteAheadLogStorage: CompleteStorage {
         guard first > record.base.index, first <= record.last.index else {
             throw LMDBStorage.missing(first, in: record, of: group)
         }
-        var isInMemory = !waiting.isEmpty
-        if options.broken.breaks(.readOldEntries) { isInMemory = false }
-        if isInMemory { return waiting }
+        if !waiting.isEmpty { return waiting }
         let end = min(range.upperBound, outdatedFrom ?? record.last.index.next)
         return try lmdb.entries(of: group, in: first..<max(end, first.next), maxBytes: maxBytes)
     }

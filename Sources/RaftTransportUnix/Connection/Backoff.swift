@@ -6,13 +6,11 @@ struct Backoff {
     private let shortest: UInt64
     private let longest: UInt64
     private var current: UInt64
-    private let broken: MutationSwitch
 
     /// - Parameters:
     ///   - shortest: Nanoseconds of the first pause.
     ///   - longest: Nanoseconds of the longest pause.
-    init(shortest: UInt64, longest: UInt64, broken: MutationSwitch = MutationSwitch()) {
-        self.broken = broken
+    init(shortest: UInt64, longest: UInt64) {
         self.shortest = max(1, shortest)
         self.longest = max(self.shortest, longest)
         current = self.shortest
@@ -22,7 +20,6 @@ struct Backoff {
 
     /// Returns the nanoseconds to wait before the next attempt: between half of the present pause and the whole of it.
     mutating func next(random: UInt64) -> UInt64 {
-        if broken.breaks(.redialWithoutPause) { return 0 }
         defer { current = min(longest, current * 2) }
         return current / 2 + random % (current / 2 + 1)
     }

@@ -20,8 +20,6 @@ package struct ConnectionOptions: Sendable {
     var unfinishedBytes = 64 << 20
     /// The time in which a frame of at most 1 MiB must arrive.
     var frameTimeout = Duration.seconds(30)
-    /// The rule that is broken on purpose. None outside of test builds.
-    var broken = MutationSwitch()
 
     package init() {}
 }

@@ -46,10 +46,9 @@ struct OutboundQueue {
     /// The number of the other end's last checkpoint, until the receipt for it is sent.
     var owedReceipt: UInt64?
 
-    init(urgentBytes: Int, bulkBytes: Int, broken: MutationSwitch = MutationSwitch()) {
-        let isBounded = !broken.breaks(.unboundedQueue)
-        urgent = Queue(limit: isBounded ? urgentBytes : .max)
-        bulk = Queue(limit: isBounded ? bulkBytes : .max)
+    init(urgentBytes: Int, bulkBytes: Int) {
+        urgent = Queue(limit: urgentBytes)
+        bulk = Queue(limit: bulkBytes)
     }
 
     var isEmpty: Bool { urgent.isEmpty && bulk.isEmpty }

@@ -57,9 +57,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         self.attempt = attempt
         self.peers = peers
         let options = peers.options
-        decoder = FrameDecoder(maximumLength: FrameLayout.maximumHandshakeLength, broken: options.broken)
-        outbound = OutboundQueue(
-            urgentBytes: options.urgentQueueBytes, bulkBytes: options.queueBytes, broken: options.broken)
+        decoder = FrameDecoder(maximumLength: FrameLayout.maximumHandshakeLength)
+        outbound = OutboundQueue(urgentBytes: options.urgentQueueBytes, bulkBytes: options.queueBytes)
     }
 
     /// Whether this node has made the connection.
@@ -79,8 +78,6 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     /// Succeeds when the channel is closed. Nil if there is none.
     var closeFuture: EventLoopFuture<Void>? { context?.channel.closeFuture }
-
-    private func breaks(_ rule: Mutation) -> Bool { peers.options.broken.breaks(rule) }
 
     // MARK: Events of the channel
 
@@ -222,7 +219,6 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             guard kind == .lastPiece else { return }
             try pieces.takeAll().withUnsafeReadableBytes { try receivedEnvelope($0) }
         case (.greeting, .envelope):
-            if breaks(.deliverBeforeGreeting) { return inbound.append(try MessageCodec.decode(body)) }
             throw isOutgoing ? FrameError.clientAddress : FrameError.unexpected(kind)
         default: throw FrameError.unexpected(kind)
         }
@@ -299,9 +295,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
             guard isShared, let member else { throw FrameError(description: message.reason) }
             return peers.receivedFromTheFuture(member.id, message)
         }
-        if envelope.from != member {
-            if !breaks(.believeSender) { return ignore("its sender is member \(envelope.from)") }
-        }
+        if envelope.from != member { return ignore("its sender is member \(envelope.from)") }
         guard peers.isAddressedHere(envelope.to) else { return ignore("it is meant for member \(envelope.to)") }
         guard isShared || envelope.isFormation else { return ignore("the two nodes are not in one cluster yet") }
         inbound.append(envelope)

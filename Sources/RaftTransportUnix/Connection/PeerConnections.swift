@@ -39,10 +39,6 @@ final class PeerConnections {
     /// Takes the channels over which other members relay requests. Nil if this node serves no clients.
     var relayServer: ChannelTransport.RelayServer?
     private var probes: [ObjectIdentifier: AddressProbe] = [:]
-    #if TestBuild
-        /// Envelopes that should have been dropped, for the switch that breaks rule N4.
-        private var kept: [Envelope] = []
-    #endif
 
     init(
         node: NodeID, provider: any ChannelProvider, options: ConnectionOptions, environment: EventLoopEnvironment,
@@ -154,9 +150,6 @@ final class PeerConnections {
 
     func send(_ envelope: Envelope) {
         guard let connection = route(to: envelope.to), connection.send(envelope) else {
-            #if TestBuild
-                if options.broken.breaks(.keepForAbsentPeers) { kept.append(envelope) }
-            #endif
             return counters.countDropped(1)
         }
         if !connection.isDirty {
@@ -297,10 +290,7 @@ final class PeerConnections {
         guard let identity else { return Refusal(.late, "this node is stopping") }
         var expected: NodeID?
         if case .outgoing(let id, _) = connection.origin { expected = id }
-        if let refusal = Handshake.objection(to: remote, local: identity, expected: expected), !isOverlooked(refusal) {
-            return refusal
-        }
-        if options.broken.breaks(.ignoreObjections) { return nil }
+        if let refusal = Handshake.objection(to: remote, local: identity, expected: expected) { return refusal }
         if let reason = receiver?.objection(to: remote.identity.member, processRun: remote.processRun) {
             return Refusal(.amnesiac, reason, node: node)
         }
@@ -326,18 +316,8 @@ final class PeerConnections {
             node: node)
     }
 
-    /// Returns whether a rule is broken on purpose. Always false outside of test builds.
-    private func isOverlooked(_ refusal: Refusal) -> Bool {
-        switch refusal.code {
-        case .clusterName: options.broken.breaks(.acceptOtherName)
-        case .clusterID: options.broken.breaks(.acceptOtherCluster)
-        default: false
-        }
-    }
-
     func sharesCluster(with remote: Hello) -> Bool {
-        if options.broken.breaks(.carryAllWithoutCluster) { return true }
-        return identity.map { Handshake.shareCluster($0, remote.identity) } ?? false
+        identity.map { Handshake.shareCluster($0, remote.identity) } ?? false
     }
 
     /// Uses a connection on which both ends have proven who they are.
@@ -398,8 +378,7 @@ final class PeerConnections {
 
     /// Returns whether a message for `incarnation` of a node is meant for `member`, which the node is now.
     private func matches(_ incarnation: Incarnation, _ member: Member) -> Bool {
-        if options.broken.breaks(.deliverToFormerIncarnation) { return true }
-        return incarnation == .unknown || incarnation == member.incarnation
+        incarnation == .unknown || incarnation == member.incarnation
     }
 
     func receivedFromTheFuture(_ id: NodeID, _ message: FutureMessage) {

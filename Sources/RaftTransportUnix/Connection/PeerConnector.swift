@@ -33,7 +33,7 @@ final class PeerConnector {
         let options = peers.options
         backoff = Backoff(
             shortest: UInt64(TimeAmount(options.shortestPause).nanoseconds),
-            longest: UInt64(TimeAmount(options.longestPause).nanoseconds), broken: options.broken)
+            longest: UInt64(TimeAmount(options.longestPause).nanoseconds))
     }
 
     /// Connects, unless there is a connection or an attempt.

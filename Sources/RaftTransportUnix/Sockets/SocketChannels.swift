@@ -52,7 +52,6 @@ struct SocketChannels: ChannelProvider {
         listener.allowedUserIDs = options.allowedUserIDs
         listener.tracer = trace.tracer
         listener.fileMode = options.socketFileMode
-        listener.broken = options.connections.broken
         listener.inheritedDescriptor = options.inheritedDescriptors[address]
         return try await SocketListener.listen(
             on: address, eventLoop: eventLoop, options: listener, refused: trace.refusedConnection,

@@ -33,8 +33,6 @@ package enum SocketListener {
         package var inheritedDescriptor: CInt?
         /// The tracer for the warning that a socket file was removed.
         package var tracer = RaftTracer.silent
-        /// The rule that is broken on purpose. None outside of test builds.
-        var broken = MutationSwitch()
 
         package init() {}
     }
@@ -74,7 +72,6 @@ package enum SocketListener {
         }
         let isUnix = UnixSocketAddress(address) != nil
         let allowed = options.allowedUserIDs
-        let admitsAll = options.broken.breaks(.admitAnyUser)
         @Sendable func accept(on descriptor: CInt) -> EventLoopFuture<any Channel> {
             ServerBootstrap(group: eventLoop).serverChannelOption(.backlog, value: Self.backlog)
                 .serverChannelInitializer { channel in
@@ -90,7 +87,6 @@ package enum SocketListener {
                             .flatMap { _ in initializer(channel) }
                     }
                     return PeerCredentials.of(channel).flatMap { credentials in
-                        if admitsAll { return initializer(channel) }
                         if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
                         // Without the id of the process, so that repeated attempts of one program have the same text.
                         let reason = "a process of user \(credentials.userID) may not connect to \(address)"

@@ -7,11 +7,9 @@ struct FrameDecoder {
     /// The largest length that a frame may announce. A larger frame is refused before any of its bytes is kept.
     var maximumLength: Int
     private var buffer = ByteBuffer()
-    private let broken: MutationSwitch
 
-    init(maximumLength: Int, broken: MutationSwitch = MutationSwitch()) {
+    init(maximumLength: Int) {
         self.maximumLength = maximumLength
-        self.broken = broken
     }
 
     /// Adds bytes that have arrived.
@@ -50,7 +48,7 @@ struct FrameDecoder {
         if length > maximumLength {
             // The first bytes of TLS: the kind of a record, which is an alert or a handshake, and version 3.
             if [0x0315, 0x0316].contains(length & 0xFFFF) { throw FrameError.encrypted }
-            if !broken.breaks(.unboundedFrames) { throw FrameError.tooLong(Int(length), limit: maximumLength) }
+            throw FrameError.tooLong(Int(length), limit: maximumLength)
         }
         guard length >= FrameLayout.minimumLength else { throw FrameError.tooShort(Int(length)) }
         let total = Int(length) + 4
@@ -59,9 +57,7 @@ struct FrameDecoder {
         return try buffer.withUnsafeReadableBytes { bytes in
             let expected = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
             let checked = UnsafeRawBufferPointer(rebasing: bytes[8..<total])
-            if raft_crc32c(0, checked.baseAddress, checked.count) != expected {
-                if !broken.breaks(.skipFrameChecksum) { throw FrameError.damaged }
-            }
+            if raft_crc32c(0, checked.baseAddress, checked.count) != expected { throw FrameError.damaged }
             return try body(FrameKind(rawValue: checked[0]), UnsafeRawBufferPointer(rebasing: checked[1...]))
         }
     }

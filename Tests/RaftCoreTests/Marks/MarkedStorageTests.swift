@@ -264,14 +264,4 @@ struct MarkedStorageTests {
         #expect(history.images.count == steps)
     }
 
-    @Test("With the switch that ignores marks, an emptied directory looks like a new one (M10)")
-    func ignored() throws {
-        let store = MemoryMarkStore()
-        try store.write(NodeMark(Self.hard(3, 4), last: TestEngine.id(3, 4)))
-        for isIgnored in [false, true] {
-            let storage = MarkedStorage(MemoryStorage(), mark: store, node: 1, isIgnored: isIgnored)
-            let amnesia = try storage.recover(.first).amnesia
-            #expect((amnesia == nil) == isIgnored)
-        }
-    }
 }
