@@ -72,7 +72,7 @@ struct ModelCommand: ParsableCommand {
     var states = 20_000_000
 
     @Option(
-        help: ArgumentHelp("Break this rule on purpose. Needs a test build.", valueName: "name"),
+        help: ArgumentHelp("Break this rule on purpose. Needs `make raft-check`.", valueName: "name"),
         transform: Mutation.parse)
     var mutation: Mutation?
 

@@ -49,7 +49,7 @@ struct SimulateCommand: ParsableCommand {
     var until: UInt64?
 
     @Option(
-        help: ArgumentHelp("Break this rule on purpose. Needs a test build.", valueName: "name"),
+        help: ArgumentHelp("Break this rule on purpose. Needs `make raft-check`.", valueName: "name"),
         transform: Mutation.parse)
     var mutation: Mutation?
 

@@ -8,7 +8,6 @@ import RaftTesting
 final class ClusterCore: @unchecked Sendable {
     let options: ClusterOptions
     let seed: UInt64
-    let mutation: Mutation?
     let world: World
     let network: SimulatedNetwork
     /// The network conditions to restore when a fault ends.
@@ -33,15 +32,10 @@ final class ClusterCore: @unchecked Sendable {
     /// Called for each process that has ended.
     var ended: (SimulatedProcess) -> Void = { _ in }
 
-    init(_ options: ClusterOptions, seed: UInt64, mutation: Mutation?, trace: TraceRecorder) throws {
+    init(_ options: ClusterOptions, seed: UInt64, trace: TraceRecorder) throws {
         self.seed = seed
         var random = SeededRandom(seed: seed, of: .cluster)
-        var options = options
-        #if TestBuild
-            options.raft.mutation = mutation
-        #endif
         self.options = options
-        self.mutation = mutation
         world = World(trace: trace)
         usualWeather = options.weather
         greetings = Greetings(nodes: options.servers)

@@ -16,11 +16,11 @@ final class SimulatedCluster<Machine: StateMachine> {
     private let makeStorage: ((NodeID, SimulatedFiles) throws -> any LogStorage)?
 
     init(
-        _ options: ClusterOptions, seed: UInt64, mutation: Mutation? = nil, trace: TraceRecorder = TraceRecorder(),
+        _ options: ClusterOptions, seed: UInt64, trace: TraceRecorder = TraceRecorder(),
         isStarted: Bool = true, makeStorage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil,
         makeMachine: @escaping () -> Machine
     ) throws {
-        core = try ClusterCore(options, seed: seed, mutation: mutation, trace: trace)
+        core = try ClusterCore(options, seed: seed, trace: trace)
         self.makeMachine = makeMachine
         self.makeStorage = makeStorage
         core.hasOwnStorage = makeStorage != nil

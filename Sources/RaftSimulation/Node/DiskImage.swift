@@ -127,14 +127,13 @@ package struct DiskImage: Sendable {
     }
 
     /// Returns entries of the log.
-    /// - Parameter isVerifying: false only to break rule D3 on purpose.
-    func entries(in range: Range<LogIndex>, maxBytes: Int, isVerifying: Bool = true) throws -> EntryBatch {
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         guard range.lowerBound > base.index, range.lowerBound <= last.index, !range.isEmpty else {
             throw StorageError(.missing, "there is no entry \(range.lowerBound)")
         }
         let batch = batches[position(of: range.lowerBound)].slice(
             from: range.lowerBound, maxCount: range.upperBound - range.lowerBound, maxBytes: maxBytes)
-        if isVerifying, let rotten = rotten.first(where: { batch.firstIndex <= $0 && $0 <= batch.lastIndex }) {
+        if let rotten = rotten.first(where: { batch.firstIndex <= $0 && $0 <= batch.lastIndex }) {
             // As a storage that verifies what it reads (rule D3).
             throw StorageError(.damaged, "log entry \(rotten): its checksum does not match its bytes")
         }
@@ -143,7 +142,7 @@ package struct DiskImage: Sendable {
 
     /// Recovers the group as at a start, and verifies every entry.
     /// - Parameter vouches: whether the storage knows the end of the log independently of the entries, as some do.
-    func recover(mutation: Mutation?, vouches: Bool = true) throws -> RecoveredGroup {
+    func recover(vouches: Bool = true) throws -> RecoveredGroup {
         var recovery = LogRecovery(base: base)
         for batch in batches {
             for position in 0..<batch.count where batch.firstIndex + position > base.index {

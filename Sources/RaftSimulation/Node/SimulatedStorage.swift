@@ -22,8 +22,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     func recover(_ group: GroupID) throws -> RecoveredGroup {
         guard let own else {
             process.cluster.properties.willRecover(on: process.node)
-            let found = try disk.image.recover(
-                mutation: process.cluster.mutation, vouches: process.node.index.isMultiple(of: 2))
+            let found = try disk.image.recover(vouches: process.node.index.isMultiple(of: 2))
             process.cluster.properties.recovered(found, on: process.node)
             return found
         }
@@ -37,9 +36,9 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
     /// Checks that a user's own storage finds everything that it committed, and all or nothing of an interrupted
     /// commit.
     private func compare(_ found: RecoveredGroup) throws {
-        if let whole = disk.isInDoubt, try whole.recover(mutation: nil) == found { disk.image = whole }
+        if let whole = disk.isInDoubt, try whole.recover() == found { disk.image = whole }
         disk.isInDoubt = nil
-        let expected = try disk.image.recover(mutation: nil)
+        let expected = try disk.image.recover()
         guard found != expected else { return }
         process.cluster.world.fail(
             "D1",
@@ -159,10 +158,7 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
 
     func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         process.cluster.world.coverage.add(.readFromStorage)
-        guard let own else {
-            return try disk.image.entries(
-                in: range, maxBytes: maxBytes, isVerifying: process.cluster.mutation != .skipChecksums)
-        }
+        guard let own else { return try disk.image.entries(in: range, maxBytes: maxBytes) }
         let found = try own.entries(of: group, in: range, maxBytes: maxBytes)
         guard isRight(found, from: range.lowerBound), found.lastIndex < range.upperBound else {
             throw StorageError(.damaged, "the entries that were read differ from those written")

@@ -23,24 +23,15 @@ public final class Simulation<Work: Workload> {
     ///   - storage: opens a storage of your own at each start of a node, on the files that the last process left. It
     ///     must recover what was committed. Nil for the simulator's own storage.
     ///   - trace: receives a line for each event.
-    public convenience init(
+    public init(
         _ plan: SimulationPlan, workload: Work, requirements: SimulationRequirements = .full,
         storage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil, trace: ((String) -> Void)? = nil
-    ) throws {
-        try self.init(
-            plan, workload: workload, requirements: requirements, storage: storage, mutation: nil, trace: trace)
-    }
-
-    package init(
-        _ plan: SimulationPlan, workload: Work, requirements: SimulationRequirements = .full,
-        storage: ((NodeID, SimulatedFiles) throws -> any LogStorage)? = nil, mutation: Mutation?,
-        trace: ((String) -> Void)? = nil
     ) throws {
         self.plan = plan
         self.requirements = requirements
         random = SeededRandom(seed: plan.seed, of: .administrator)
         cluster = try SimulatedCluster(
-            plan.cluster, seed: plan.seed, mutation: mutation, trace: TraceRecorder(listener: trace),
+            plan.cluster, seed: plan.seed, trace: TraceRecorder(listener: trace),
             makeStorage: storage, makeMachine: { workload.makeMachine() })
         core = cluster.core
         core.allowsAnyLoss = plan.isOverBudget

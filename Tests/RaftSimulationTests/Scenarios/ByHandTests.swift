@@ -197,7 +197,7 @@ struct ByHandTests {
         @Test(
             "These tests detect rules that are broken on purpose (V9, V10, M9)", .enabled(if: Mutation.hasSwitches),
             arguments: planted.indices)
-        func mutation(position: Int) async throws {
+        func switches(position: Int) async throws {
             let (rule, story) = Self.planted[position]
             var options = ClusterOptions()
             options.raft.mutation = rule

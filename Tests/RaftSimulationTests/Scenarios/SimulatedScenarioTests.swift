@@ -152,8 +152,8 @@ struct SimulatedScenarioTests {
 
         @Test(
             "The scenarios detect rules that are broken on purpose (R1, V1, V3, V9, L10, C4, M4, M6, M10, S2, T1)",
-            arguments: planted.indices)
-        func mutation(position: Int) async throws {
+            .enabled(if: Mutation.hasSwitches), arguments: planted.indices)
+        func switches(position: Int) async throws {
             let (rule, scenario, kind) = Self.planted[position]
             for seed in UInt64(1)...20 {
                 var options = ClusterOptions.scenario(seed: seed)

@@ -33,7 +33,7 @@ struct DiskImageTests {
         var image = try damaged([1, 2, 2, 2], at: 2)
         try image.write(StorageBatch(group: .first, repairs: entries([3], from: 2)))
         #expect(image.firstDamage == 3)
-        #expect(try image.recover(mutation: nil).terms.last == LogID(term: 3, index: 2))
+        #expect(try image.recover().terms.last == LogID(term: 3, index: 2))
         try image.write(StorageBatch(group: .first, truncateAfter: 2))
         #expect(image.firstDamage == nil && image.last == LogID(term: 3, index: 2))
     }
@@ -52,6 +52,6 @@ struct DiskImageTests {
         let hard = HardState(member: Member(id: 1, incarnation: Incarnation(1)), term: 9, provenThrough: 2)
         try image.write(StorageBatch(group: .first, repairs: entries([1], from: 2), hardState: hard))
         #expect(image.firstDamage == 3)
-        #expect(try image.recover(mutation: nil).damage?.firstIndex == 3)
+        #expect(try image.recover().damage?.firstIndex == 3)
     }
 }

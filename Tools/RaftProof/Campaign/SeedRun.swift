@@ -25,6 +25,9 @@ package enum SeedRun {
         mutation: Mutation? = nil, selection: Selection = .everything, trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
         var plan = SimulationPlan(seed: seed, options: options, mayBesiege: true)
+        #if TestBuild
+            plan.cluster.raft.mutation = mutation
+        #endif
         if requirements.isShort { plan.rest = nil }
         // In addition to the seeds' own faults. All other seeds stay the same.
         if options == nil, seed % 4 == 2 { plan.addConfusedNode() }
@@ -34,8 +37,7 @@ package enum SeedRun {
         let workload = RegisterWorkload(keys: 1 + Int(seed % 5))
         let simulation: Simulation<RegisterWorkload>
         do {
-            simulation = try Simulation(
-                plan, workload: workload, requirements: requirements, mutation: mutation, trace: trace)
+            simulation = try Simulation(plan, workload: workload, requirements: requirements, trace: trace)
         } catch {
             throw SimulationFailure(seed: seed, atStart: error)
         }

@@ -42,12 +42,8 @@ final class SimulatedScenarioCluster: ScenarioCluster {
     ) throws {
         self.seed = seed
         let options = options ?? .scenario(seed: seed)
-        var mutation: Mutation?
-        #if TestBuild
-            mutation = options.raft.mutation
-        #endif
         cluster = try SimulatedCluster(
-            options, seed: seed, mutation: mutation, trace: TraceRecorder(listener: trace), isStarted: false,
+            options, seed: seed, trace: TraceRecorder(listener: trace), isStarted: false,
             makeMachine: { ScenarioMachine() })
         formation = cluster.core.nodes.prefix(options.nodes).map(\.id)
         self.timeout = timeout.nanoseconds
