@@ -3,16 +3,31 @@ SHELL := /bin/bash
 SWIFT ?= swift
 PREFIX ?= /usr
 DESTDIR ?=
-# Test builds contain the switches that break one rule each. They are built in folders of their own, because another set
-# of traits in the same folder rebuilds everything.
-# Tests are found by the compiler's index, which need not have the system's modules.
-TEST := --traits default,TestBuild --scratch-path .build-test -Xswiftc -index-ignore-system-modules
-PROVE := -c release --traits default,TestBuild,TLS --scratch-path .build-prove
+# Debug builds compile each module as a whole, and with line numbers as their only debug information. That makes a first
+# build much cheaper. `swift build` and `swift test` remain for a debugger, and to compile only the files that changed.
+QUICK := $(addprefix -Xswiftc ,-whole-module-optimization -num-threads 2 -disable-batch-mode \
+	-no-emit-module-separately-wmo -gline-tables-only -index-ignore-system-modules)
+# Builds in one folder share the modules of other packages if they have the same compiler flags. Other traits or other
+# sources rebuild only the modules of this package.
+DEBUG := --scratch-path $(CURDIR)/.build-test $(QUICK)
+TEST := $(DEBUG) --traits default,TestBuild
+# The proofs are built from a copy of the sources, with the switches that break one rule each.
+TREE := .build-prove/tree
+PROVE := -c release --traits default,TestBuild --package-path $(TREE) --scratch-path $(CURDIR)/.build-prove
 CHECK := .build-prove/release/raft-check
-# What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side.
-TESTS ?= IntegrationTests RaftTestingTests RaftSimulationTests \
-	'Raft(Bench|Core|Client|Daemon|Files|KeyValue|Membership|Memory|StorageLMDB|Platform|TLS|Tracing|TransportUnix)Tests' \
-	'(Examples|FileStorage)Tests'
+# What `make test` runs, as regular expressions for names of tests: each in a process of its own, side by side. The last
+# one has all that the others leave, except for the proofs.
+TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Client|Daemon|TransportUnix)Tests' \
+	'^(?!(Proof|Integration|Raft(Testing|Simulation|Client|Daemon|TransportUnix))Tests)'
+# The programs that tests start, beside raftd and raftctl.
+TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
+# The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.
+HEAVY_TRAITS := TLS
+comma := ,
+PLUGIN_TESTS := '\#if ($(subst $(comma),|,$(HEAVY_TRAITS)))\b'
+# `make prove` also runs the files of tests that have more cases then, or that need the switches.
+LONG_TESTS := 'isProving|SWIFT_RAFT_PROVE|hasSwitches'
+SANITIZED_TESTS := RaftClientTests RaftFilesTests RaftPlatformTests RaftStorageLMDBTests RaftTransportUnixTests
 SEEDS ?= 1000
 ifndef FROM
 FROM := $(shell date +%s)000
@@ -30,13 +45,14 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
-.PHONY: run trace test prove simulations sanitize fuzz generate sim model large raft-check test-system trace-levels trace-cost budget core \
-	bench lint install deb deps release docs
+.PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
+	large raft-check release-check check-static check-traits check-metrics test-system trace-levels trace-cost budget core \
+	bench lint docs release static install deb deps
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost.
 run: deps
-	@$(SWIFT) build --product raftd
-	@$(SWIFT) build --product raftctl
+	@$(SWIFT) build $(QUICK) --product raftd
+	@$(SWIFT) build $(QUICK) --product raftctl
 	@BINARIES=.build/debug scripts/run-demo.sh
 
 # One write's trace through three nodes.
@@ -48,17 +64,28 @@ test: deps
 	@$(SWIFT) build --build-tests $(TEST)
 	@scripts/run-tests.sh .build-test/debug $(TESTS)
 
-# The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers; the sanitizers; and the
-# packages that `raftd new` writes. What takes one core goes side by side with what is built.
-prove: deps
+# The tests of what stands behind heavy traits. Continues in the folder of `make test`.
+test-plugins: deps
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@SWIFT_RAFT_ONLY="ProofTests RaftSimulationTests IntegrationTests RaftTLSTests raft-check raft-bench CounterDaemon FragileDaemon StockDaemon" \
-		$(SWIFT) build --build-tests $(PROVE) -Xswiftc -enable-testing
-	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations sanitize
-	@RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 scripts/run-tests.sh .build-prove/release ProofTests RaftSimulationTests RaftTLSTests \
-		'RealProcesses/(Scenario|TLS)Tests'
+	@SWIFT_RAFT_ONLY="$(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(PLUGIN_TESTS))" \
+		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
+	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
+		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
+
+# The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers; the thread sanitizer;
+# and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
+prove: switches
+	@SWIFT_RAFT_ONLY="ProofTests raft-check $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(LONG_TESTS))" \
+		$(SWIFT) build --build-tests $(PROVE)
+	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations sanitize-thread
+	@tests=$$(scripts/find-tests.sh names $(LONG_TESTS)) && RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 \
+		scripts/run-tests.sh .build-prove/release ^ProofTests "^(?=IntegrationTests)$$tests" \
+		"^(?=RaftSimulationTests)$$tests" "^(?!(Proof|Integration|RaftSimulation)Tests)$$tests"
 	@$(CHECK) fuzz --seconds 60
-	@scripts/check-templates.sh .build-prove/release/raftd
+	@scripts/check-templates.sh .build-prove/release/raftd $(DEBUG)
+
+switches: deps
+	@scripts/add-switches.py $(TREE)
 
 # Needs what `prove` has built.
 simulations:
@@ -73,16 +100,13 @@ simulations:
 	@$(CHECK) model --nodes 3 --root behind --depth 40 --terms 1 --entries 0 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --root led --depth 30 --terms 1 --entries 1 --snapshots 1 --crashes 1 --states 1000000
 
-# The suites of sockets, clients, storage and threads, under the thread and under the address sanitizer. Leaks are not looked
-# for: that needs rights that a container does not give.
-sanitize: deps
-	@for sanitizer in thread address; do \
-		SWIFT_RAFT_ONLY="RaftClientTests RaftFilesTests RaftStorageLMDBTests RaftPlatformTests RaftTransportUnixTests" \
-		$(SWIFT) build --build-tests --sanitize $$sanitizer -Xswiftc -DSANITIZED \
-			$(subst .build-test,.build-$$sanitizer,$(TEST)) || exit 1; \
-		ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$$sanitizer/debug \
-			'Raft(Client|Platform)Tests' 'Raft(Files|StorageLMDB|TransportUnix)Tests' || exit 1; \
-	done
+# The suites of sockets, clients, storage and threads, under a sanitizer. Leaks are not looked for: that needs rights that
+# a container does not give.
+sanitize-thread sanitize-address: sanitize-%: deps
+	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
+		--traits default,TestBuild --scratch-path .build-$*
+	@ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
+		'^Raft(Client|Platform)Tests' '^(?!Raft(Client|Platform)Tests)'
 
 # Attacks real nodes on their sockets, ten minutes or SECONDS long.
 fuzz: SECONDS := 600
@@ -122,8 +146,30 @@ model: raft-check
 large: release
 	@RAFT_LARGE=1 RAFT_BINARIES="$(CURDIR)/.build/release" $(SWIFT) test --no-parallel $(TEST) --filter LargeStateTests
 
-raft-check: deps
+raft-check: switches
 	@$(SWIFT) build $(PROVE) --product raft-check
+
+# What must pass before a release, and need not run for each change. Each part also runs alone.
+release-check: sanitize-address check-static deb test-system docs check-traits check-metrics
+
+# Checks that the programs to install have TLS, need no Swift toolchain, and work.
+check-static: static
+	@for program in .build/static/release/{raftd,raftctl}; do \
+		grep -q CNIOBoringSSL $$program || { echo "FAILED: $$program has no TLS"; exit 1; }; \
+		! ldd $$program | grep -E 'libswift|libFoundation' || { echo "FAILED: $$program needs a Swift toolchain"; exit 1; }; \
+	done
+	@BINARIES=.build/static/release scripts/run-demo.sh
+
+# The traits that no other build has: fewer levels of events, and no journald.
+check-traits: trace-levels
+	@for program in raftd raftctl; do \
+		$(SWIFT) build $(QUICK) --disable-default-traits --scratch-path .build/no-traits --product $$program || exit 1; done
+	@! ldd .build/no-traits/debug/raftd | grep libsystemd || { echo "FAILED: raftd needs libsystemd without Journald"; exit 1; }
+	@BINARIES=.build/no-traits/debug scripts/run-demo.sh
+
+# Checks the metrics of a real cluster with promtool.
+check-metrics: static
+	@scripts/check-metrics.sh .build/static/release
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
 test-system:
@@ -140,8 +186,9 @@ trace-cost: deps
 	@scripts/check-trace-cost.sh
 
 # Counts instructions and allocations of a proposal under valgrind, and compares them with scripts/budget.txt: minutes.
+budget: BUILD := .build
 budget: deps
-	@scripts/check-budget.sh
+	@scripts/check-budget.sh $(BUILD)
 
 # How large the core is, and how many files one write enters.
 core: deps
@@ -171,11 +218,14 @@ release: deps
 	@$(SWIFT) build -c release --product raftd
 	@$(SWIFT) build -c release --product raftctl
 
-# Installs raftd, or another DAEMON, which is a product of the package in the folder PACKAGE.
-install: deps
+# Builds raftctl, and raftd or another DAEMON, which is a product of the package in the folder PACKAGE.
+static: deps
 	@$(SWIFT) build $(STATIC) $(TLS) --scratch-path .build/static --product raftctl
 	@$(SWIFT) build $(STATIC) $(if $(filter .,$(PACKAGE)),$(TLS)) --package-path $(PACKAGE) --scratch-path $(PROGRAMS) \
 		--product $(DAEMON)
+
+# Installs these programs with their manuals and units.
+install: static
 	@$(SWIFT) build --package-path .build/static/checkouts/swift-argument-parser --scratch-path .build/manual \
 		--product generate-manual
 	@DESTDIR=$(DESTDIR) PREFIX=$(PREFIX) UNIT_TYPE=$(UNIT_TYPE) MANUAL_DATE=$(MANUAL_DATE) scripts/install-daemon.sh \

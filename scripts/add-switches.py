@@ -80,7 +80,8 @@ def switched_texts(replacements, paths):
     """Returns the new text of each file that the table changes."""
     edits = {}
     for replacement in replacements:
-        named = [path for path in paths if f"/{path}".endswith(f"/{replacement.file}")]
+        named = [path for path in paths if str(path) == replacement.file]
+        named = named or [path for path in paths if str(path).endswith(f"/{replacement.file}")]
         if len(named) != 1:
             replacement.fail(f"{len(named)} files are named {replacement.file}; there must be one")
             continue

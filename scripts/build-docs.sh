@@ -1,32 +1,49 @@
 #!/bin/bash
-# Builds one site with the documentation of all modules, and Documentation.docc as its start page (`make docs`).
+# Builds one site with the documentation of all modules, and Documentation.docc as its start page (`make docs`). Fails
+# if DocC warns.
 #
 # usage: scripts/build-docs.sh DIRECTORY    the directory of the site; replaces what is there
 set -euo pipefail
 cd "$(dirname "$0")/.."
-site=$1
-archives=.build/plugins/Swift-DocC/outputs/intermediates
+site=${1:?usage: $0 DIRECTORY}
+graphs=$PWD/.build/docs/graphs
 command -v python3 >/dev/null || scripts/install-packages.sh python3
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
 
-# All libraries, and the other modules that have guides.
-modules=$({
-    sed -n 's/.*\.library(name: "\([^"]*\)".*/\1/p' Package.swift
-    printf '%s\n' Sources/*/Documentation.docc | cut -d / -f 2
-} | sort -u)
+# The compiler describes the public symbols of each module. No tests, examples and tools are needed for that.
+mkdir -p "$graphs"
+SWIFT_RAFT_ONLY= swift build --scratch-path .build/docs -Xswiftc -emit-symbol-graph \
+    -Xswiftc -emit-symbol-graph-dir -Xswiftc "$graphs" -Xswiftc -emit-extension-block-symbols
 
-rm -rf "$archives"
-mkdir -p "$site"
-# Only this command needs the plugin for DocC, see the end of Package.swift.
-SWIFT_RAFT_DOCS=1 swift package --allow-writing-to-directory "$site" generate-documentation \
-    $(printf -- '--target %s ' $modules) --enable-experimental-combined-documentation --output-path "$site"
+# Each module that has a Documentation.docc, with that folder. A module comes after those that it can link to.
+swift package dump-package | python3 -c '
+import graphlib, json, os, sys
+targets = {target["name"]: target for target in json.load(sys.stdin)["targets"]}
+needs = {name: [next(iter(need.values()))[0] for need in target["dependencies"]] for name, target in targets.items()}
+for name in filter(targets.get, graphlib.TopologicalSorter(needs).static_order()):
+    if os.path.isdir(catalog := (targets[name].get("path") or f"Sources/{name}") + "/Documentation.docc"):
+        print(name, catalog)' >"$work/modules"
+
+# usage: convert NAME CATALOG OPTION…    writes "$work/NAME.doccarchive", whose pages can link to all earlier archives
+archives=()
+convert() {
+    docc convert "${@:2}" --fallback-display-name "$1" --fallback-bundle-identifier "$1" --warnings-as-errors \
+        --enable-experimental-external-link-support "${archives[@]/#/--dependency=}" --output-path "$work/$1.doccarchive"
+}
+while read -r module catalog; do
+    echo "-- $module"
+    mkdir "$work/$module"
+    cp "$graphs/$module"[.@]*json "$work/$module"
+    convert "$module" "$catalog" --additional-symbol-graph-dir "$work/$module"
+    archives+=("$work/$module.doccarchive")
+done <"$work/modules"
+rm -rf "$site"
+docc merge "${archives[@]}" --synthesized-landing-page-name swift-raft --output-path "$site"
 
 # DocC cannot add a start page to a combined site yet. So the page is built separately, and replaces DocC's list of modules.
-start=$(mktemp -d)
-trap 'rm -rf "$start"' EXIT
-docc convert Documentation.docc --fallback-display-name swift-raft --fallback-bundle-identifier swift-raft \
-    --enable-experimental-external-link-support $(printf -- '--dependency %s ' "$archives"/*.doccarchive) \
-    --warnings-as-errors --output-path "$start"
-cp "$start/data/documentation/start.json" "$site/data/documentation.json"
+convert swift-raft Documentation.docc
+cp "$work/swift-raft.doccarchive/data/documentation/start.json" "$site/data/documentation.json"
 scripts/link-docs.py "$site"
 # The address of the site itself has no page in DocC.
 echo '<meta http-equiv="refresh" content="0; url=documentation/">' >"$site/index.html"

@@ -5,13 +5,16 @@
 # The cluster has three nodes in one process, storage in memory and no tracing. All queues run on one thread, so that
 # waking a thread, whose cost differs from run to run, is not counted.
 #
-# usage: scripts/check-budget.sh    RUNS=5 gives more exact counts than the default of 2 runs
+# usage: scripts/check-budget.sh [DIRECTORY]    builds in DIRECTORY, by default .build
+#
+# RUNS=5 gives more exact counts than the default of 2 runs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 RUNS=${RUNS:-2}
 . scripts/callgrind.bash
 budget=scripts/budget.txt
-build bench .build release default
+build bench "${1:-.build}" release default
+mkdir -p .build
 
 for row in $(awk '!/^#/ && NF && !seen[$1, $2]++ { print $1 "." $2 }' "$budget"); do
     path=${row%.*} batch=${row#*.}

@@ -2,20 +2,21 @@
 # Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; and builds the
 # service of the guide "Embedding" with the manifest of that page. All share what is built of this package.
 #
-# usage: scripts/check-templates.sh RAFTD [DIRECTORY]     the program, and a folder to work in, .build/templates by default
+# usage: scripts/check-templates.sh RAFTD --scratch-path DIRECTORY [OPTION…]    options of `swift build`; an absolute path
 set -euo pipefail
-raftd=$(realpath "${1:?usage: $0 RAFTD [DIRECTORY]}")
+raftd=$(realpath "${1:?usage: $0 RAFTD --scratch-path DIRECTORY [OPTION…]}")
+shift
 cd "$(dirname "$0")/.."
 package=$PWD
-mkdir -p "${2:-.build/templates}"
-cd "${2:-.build/templates}"
+mkdir -p .build/templates
+cd .build/templates
 for kind in machine storage sink gateway; do
     rm -rf "my-$kind"
     "$raftd" new "$kind" "my-$kind" --package "$package" >/dev/null
     echo "-- $kind"
-    swift build --package-path "my-$kind" --scratch-path "$PWD/build" --build-tests
-    swift test --package-path "my-$kind" --scratch-path "$PWD/build" --skip-build
-    program=build/debug/my-$kind-daemon
+    swift build --package-path "my-$kind" "$@" --build-tests
+    swift test --package-path "my-$kind" "$@" --skip-build
+    program=$(swift build --package-path "my-$kind" "$@" --show-bin-path)/my-$kind-daemon
     "$program" check --config "my-$kind/node.yaml"
 done
 
@@ -28,4 +29,4 @@ awk '/^```$/ { if (inside) exit } inside { print } /^```swift$/ { inside = 1 }' 
     "$package/Sources/RaftCore/Documentation.docc/Embedding.md" |
     sed -e "s|url: \"[^\"]*/swift-raft\", from: [^)]*|path: \"$package\"|" \
         -e "s|package: \"swift-raft\"|package: \"$(basename "$package" | tr '[:upper:]' '[:lower:]')\"|" >http-service/Package.swift
-swift build --package-path http-service --scratch-path "$PWD/build"
+swift build --package-path http-service "$@"

@@ -32,12 +32,12 @@ done
 failed=0
 # usage: check TRAITS LOWEST-LEVEL    LOWEST-LEVEL is the lowest level that must be in the program, or none
 check() {
-    local traits=$1 first=$2 path=$builds/$1 binary count is_in=no
-    swift build -c release --traits "$traits" --scratch-path "$path" --product raftd >"$builds.log" 2>&1 || {
+    local traits=$1 first=$2 binary count is_in=no
+    swift build -c release --traits "$traits" --scratch-path "$builds" --product raftd >"$builds.log" 2>&1 || {
         tail -5 "$builds.log" >&2
         exit 2
     }
-    binary=$path/release/raftd
+    binary=$builds/release/raftd
     for level in "${levels[@]}"; do
         [ "$level" = "$first" ] && is_in=yes
         count=$(grep -cF -- "${text[$level]}" "$binary" || true)
