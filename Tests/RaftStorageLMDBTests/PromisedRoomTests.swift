@@ -96,8 +96,7 @@ struct PromisedRoomTests {
     // MARK: A copy without room
 
     @Test(
-        "Commits that LMDB cannot take stay in the write-ahead log, over restarts, and only entries are refused (D10, "
-            + "D12)"
+        "Commits that LMDB cannot take stay in the write-ahead log, over restarts; only entries are refused (D10, D12)"
     )
     func kept() throws {
         let sink = MemorySink()

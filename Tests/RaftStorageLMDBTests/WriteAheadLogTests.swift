@@ -57,8 +57,7 @@ struct WriteAheadLogTests {
     // MARK: Crashes
 
     @Test(
-        "A start finds every commit that only the write-ahead log has, and a clean shutdown leaves all in LMDB (D10, "
-            + "D11)"
+        "A start finds all commits of the write-ahead log, and a clean shutdown leaves them in LMDB (D10, D11)"
     )
     func replayed() throws {
         var image = try killed(afterCommits: 9, of: 4)
@@ -170,8 +169,7 @@ struct WriteAheadLogTests {
     }
 
     @Test(
-        "A commit that is too large for the write-ahead log goes to LMDB, and the next one to the write-ahead log "
-            + "again (D7)"
+        "A commit that is too large for the write-ahead log goes to LMDB, but the next one does not (D7)"
     )
     func large() throws {
         let storage = try place.open(Self.options())
