@@ -37,5 +37,5 @@ extension Raft {
     /// request.
     ///
     /// Never blocks. May be called from any thread.
-    package func ping() { post(.beat) { _ in } }
+    package func ping() { driver.post(.beat) }
 }

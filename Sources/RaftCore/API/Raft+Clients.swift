@@ -12,8 +12,8 @@ extension Raft {
         trace: TraceContext? = nil, completion: @escaping @Sendable (Result<OpenedSession, RaftError>) -> Void
     ) {
         let request = SessionRequest.open(nonce: driver.environment.random())
-        submit(
-            CallbackProposal<OpenedSession>(payload: [], session: request, trace: trace, isRemote: true) {
+        driver.mailbox.post(
+            proposal: CallbackProposal<OpenedSession>(payload: [], session: request, trace: trace, isRemote: true) {
                 completion($0.map(\.output))
             })
     }
@@ -23,8 +23,10 @@ extension Raft {
         _ session: SessionID, trace: TraceContext? = nil,
         completion: @escaping @Sendable (Result<Void, RaftError>) -> Void
     ) {
-        submit(
-            CallbackProposal<OpenedSession>(payload: [], session: .close(session), trace: trace, isRemote: true) {
+        driver.mailbox.post(
+            proposal: CallbackProposal<OpenedSession>(
+                payload: [], session: .close(session), trace: trace, isRemote: true
+            ) {
                 completion($0.map { _ in })
             })
     }
@@ -41,8 +43,8 @@ extension Raft {
             if let call, !call.isPossible {
                 throw RaftError(.sessionExpired, "no session has command \(call.serial) after \(call.lowestUnanswered)")
             }
-            submit(
-                CallbackProposal(
+            driver.mailbox.post(
+                proposal: CallbackProposal(
                     payload: payload, version: try check(payload), session: call.map { .call($0) }, trace: trace,
                     isRemote: isRemote || call != nil, completion: completion))
         } catch {
@@ -67,7 +69,7 @@ extension Raft where Machine == AnyStateMachine {
         _ guarantee: ReadGuarantee, trace: TraceContext?,
         completion: @escaping @Sendable (Result<AnyStateMachine, RaftError>) -> Void
     ) {
-        submit(ClientRead(guarantee.kind, trace: trace, completion: completion))
+        driver.mailbox.post(read: ClientRead(guarantee.kind, trace: trace, completion: completion))
     }
 }
 

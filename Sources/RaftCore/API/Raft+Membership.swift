@@ -70,7 +70,7 @@ extension Raft {
     ///
     /// Call it before the ``transferLeadership(to:)`` that precedes ``shutdown()``. Leadership can then return to this
     /// node after its restart, if it has the highest priority. The call cannot be undone.
-    public func announceShutdown() { driver.post(.shutdownAnnounced) }
+    public func announceShutdown() { driver.post(.input(.shutdownAnnounced)) }
 
     /// Ends this node's leadership: transfers it to the best voter, or gives it up if none takes over in time.
     ///

@@ -40,15 +40,15 @@ extension Raft: Replicated {
         do {
             #if DEBUG
                 return try await withCheckedThrowingContinuation {
-                    submit(
-                        TaskProposal(
+                    driver.mailbox.post(
+                        proposal: TaskProposal(
                             payload: payload, version: version, fence: fence, trace: trace,
                             continuation: $0))
                 }
             #else
                 return try await withUnsafeThrowingContinuation {
-                    submit(
-                        TaskProposal(
+                    driver.mailbox.post(
+                        proposal: TaskProposal(
                             payload: payload, version: version, fence: fence, trace: trace,
                             continuation: $0))
                 }
@@ -103,7 +103,7 @@ extension Raft: Replicated {
                     proposals.append(
                         GroupedProposal(payload: payload, version: version, fence: fence, trace: trace, group: group))
                 }
-                submit(proposals)
+                driver.mailbox.post(proposals: proposals)
             }
             var outcomes: [Result<Machine.Output, RaftError>] = []
             outcomes.reserveCapacity(proposals.count)
@@ -138,23 +138,5 @@ extension Raft: Replicated {
         } catch {
             throw RaftError(.refused, "the command cannot be decoded: \(error)", outcome: .rejected)
         }
-    }
-
-    func submit(_ proposal: Proposal) {
-        switch driver.mailbox.post(proposal: proposal) {
-        case .wake: driver.environment.driverQueue.schedule(driver)
-        case .wakeBehindOthers: driver.environment.driverQueue.scheduleBehindOthers(driver)
-        case .queued: break
-        case .full: driver.proposalTally.fail(proposal, Driver.overloaded)
-        case .closed: driver.proposalTally.fail(proposal, Self.stopped)
-        }
-    }
-
-    private func submit(_ proposals: [Proposal]) {
-        guard !proposals.isEmpty else { return }
-        let (posting, taken) = driver.mailbox.post(proposals: proposals)
-        driver.wake(posting)
-        let error = if case .closed = posting { Self.stopped } else { Driver.overloaded }
-        for proposal in proposals.dropFirst(taken) { driver.proposalTally.fail(proposal, error) }
     }
 }

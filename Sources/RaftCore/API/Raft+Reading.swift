@@ -49,7 +49,8 @@ extension Raft {
         _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil,
         completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
     ) {
-        submit(CallbackRead(guarantee.kind, trace: trace, mayAskLeader: true, completion: completion))
+        driver.mailbox.post(
+            read: CallbackRead(guarantee.kind, trace: trace, mayAskLeader: true, completion: completion))
     }
 
     /// Reads, and also tells the callback why the state is recent enough.
@@ -57,15 +58,6 @@ extension Raft {
         _ guarantee: ReadGuarantee,
         proven completion: @escaping @Sendable (Result<Machine, RaftError>, ReadProof?) -> Void
     ) {
-        submit(CallbackRead(guarantee.kind, mayAskLeader: true, proven: completion))
-    }
-
-    func submit(_ read: MachineRead) {
-        switch driver.mailbox.post(read: read) {
-        case .wake, .wakeBehindOthers: driver.environment.driverQueue.schedule(driver)
-        case .queued: break
-        case .full: read.fail(Driver.overloaded)
-        case .closed: read.fail(Self.stopped)
-        }
+        driver.mailbox.post(read: CallbackRead(guarantee.kind, mayAskLeader: true, proven: completion))
     }
 }

@@ -55,7 +55,7 @@ extension Raft {
 
     /// Reports that the body of a snapshot cannot be read, so that the node replaces it (rule D3).
     package func reportDamage(of snapshot: SnapshotID, _ error: any Error) {
-        driver.post(.snapshot(.damaged(snapshot, error)))
+        driver.post(.input(.snapshotDamaged(snapshot, "\(error)")))
     }
 
     /// Creates a queue on which snapshot bodies are read for clients.

@@ -54,7 +54,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
                     forwarded: driver.calls.forwarding.calls, crashes: opened.crashes,
                     logEnd: driver.engine.isVoter ? recovered.damage?.lastIndex ?? recovered.terms.last.index : nil,
                     clock: { environment.now().rawValue },
-                    report: driver.machineReport)
+                    tracer: startup.tracer, report: { [mailbox = driver.mailbox] in mailbox.post($0) })
             },
             onFailure: { termination.end($0) })
         self.release = release
@@ -63,7 +63,6 @@ public final class Raft<Machine: StateMachine>: Sendable {
         self.termination = termination
         self.machineQueue = machineQueue
         self.storageQueue = storageQueue
-        driver.awaitStart()
         startup.tracer.info(
             .storageRecovered,
             "start \(opened.hardState.startCounter) in term \(opened.hardState.term), "
@@ -175,44 +174,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Names more addresses at which this node looks for members that it cannot reach at their recorded addresses. The
     /// leader records the ones that work.
     package func setMemberAddresses(_ addresses: [NodeID: [String]]) {
-        driver.post(.memberAddresses(addresses))
-    }
-
-    // MARK: Status and metrics
-
-    /// The present state of the node.
-    public func status() async -> RaftStatus {
-        await withCheckedContinuation { continuation in status { continuation.resume(returning: $0) } }
-    }
-
-    /// Callback variant of ``status()``. The callback runs on the driver's queue and must not block.
-    package func status(completion: @escaping @Sendable (RaftStatus) -> Void) {
-        post(.status(completion)) { [driver] _ in completion(driver.finalStatistics.status) }
-    }
-
-    /// The state of the node, now and after every change.
-    ///
-    /// A slow reader gets the latest state and misses some before. The stream ends with the node.
-    public var statusUpdates: AsyncStream<RaftStatus> {
-        let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self, bufferingPolicy: .bufferingNewest(1))
-        subscribe(continuation)
-        return stream
-    }
-
-    func subscribe(_ continuation: AsyncStream<RaftStatus>.Continuation) {
-        let id = driver.environment.random()
-        continuation.onTermination = { [driver] _ in driver.post(.unsubscribe(id)) }
-        post(.subscribe(continuation, id)) { _ in continuation.finish() }
-    }
-
-    /// The counts and measurements of the node since its start. After its end, the last values.
-    public func metrics() async -> RaftMetrics {
-        await withCheckedContinuation { continuation in metrics { continuation.resume(returning: $0) } }
-    }
-
-    /// Callback variant of ``metrics()``. The callback runs on the driver's queue and must not block.
-    package func metrics(completion: @escaping @Sendable (RaftMetrics) -> Void) {
-        post(.statistics(completion)) { [driver] _ in completion(driver.finalStatistics) }
+        driver.post(.peer(.configured(addresses)))
     }
 
     // MARK: The end
@@ -234,7 +196,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
             let once = Once { continuation.resume() }
             driver.environment.driverQueue.schedule(
                 ClosureJob { once.call() }, at: driver.environment.now() + 5_000_000_000)
-            post(.stop { once.call() }) { _ in once.call() }
+            driver.post(.stop { once.call() })
         }
         await transport.shutdown()
         machineQueue?.stop()
@@ -246,16 +208,4 @@ public final class Raft<Machine: StateMachine>: Sendable {
         // Last, because the process may exit as soon as `waitUntilStopped` returns.
         termination.end(nil)
     }
-
-    // MARK: The driver's mailbox
-
-    func post(_ mail: Mail, orElse refuse: (RaftError) -> Void) {
-        switch driver.mailbox.post(mail) {
-        case .wake, .wakeBehindOthers: driver.environment.driverQueue.schedule(driver)
-        case .queued: break
-        case .full, .closed: refuse(Self.stopped)
-        }
-    }
-
-    static var stopped: RaftError { RaftError(.stopped, "the node was shut down") }
 }

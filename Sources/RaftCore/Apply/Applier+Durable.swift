@@ -20,7 +20,7 @@ extension MachineApplier {
             if let obstacle = release.obstacle(to: state.version) { halt(before: state.applied.next, obstacle) }
         } catch {
             state.condition = .failed
-            report(.failed("the state machine could not read its state: \(error)", as: .nodeFenced))
+            report(.failure(NodeFailure("the state machine could not read its state: \(error)", as: .nodeFenced)))
         }
     }
 
@@ -44,7 +44,7 @@ extension MachineApplier {
             return true
         }
         state.condition = .failed
-        report(.failed(reason, as: .nodeFenced))
+        report(.failure(NodeFailure(reason, as: .nodeFenced)))
         return false
     }
 
@@ -70,7 +70,7 @@ extension MachineApplier {
         } catch {
             state.condition = .failed
             let reason = "the state machine could not write its state at entry \(state.applied): \(error)"
-            report(.failed(reason, as: .nodeFenced))
+            report(.failure(NodeFailure(reason, as: .nodeFenced)))
             return false
         }
     }

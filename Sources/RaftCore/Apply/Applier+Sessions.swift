@@ -1,4 +1,5 @@
 import RaftMembership
+import RaftTracing
 
 /// The position of a command in the session of a client, or of a member that has forwarded it.
 enum CommandInSession {
@@ -62,7 +63,10 @@ extension MachineApplier {
     private func sessionsChanged(_ expired: Int, at index: LogIndex) {
         state.record = nil
         gauge.show(state.sessions)
-        if expired > 0 { report(.sessionsExpired(expired, at: index)) }
+        guard expired > 0 else { return }
+        tracer.info(
+            .sessionExpired, "\(expired) client sessions expired at entry \(index)",
+            fields: [.count(expired), .index(index.rawValue)])
     }
 
     /// Opens or closes a client session.
@@ -79,7 +83,7 @@ extension MachineApplier {
                 proposal?.fail(RaftError(.overloaded, message))
                 return expired
             }
-            report(.sessionOpened(session))
+            tracer.debug(.sessionOpened, "client session \(session) is open", fields: [.index(index.rawValue)])
         case .close(let id):
             state.sessions.close(id)
             session = id

@@ -40,22 +40,6 @@ protocol Applier: Job {
     func apply(_ batch: EntryBatch, _ waiters: inout WaiterQueue) -> Bool
 }
 
-enum ApplyReport: Sendable {
-    case applied(through: LogIndex)
-    /// The entry is not in the log any more. A snapshot that covers it must follow.
-    case missing(LogIndex)
-    /// This read could not run. Either the lease has ended, so that a quorum must confirm the read (rule R4), or the
-    /// machine has halted.
-    case unproven(MachineRead)
-    /// The machine has halted before an entry (rule C11).
-    case halted(RaftStatus.Halt)
-    /// The machine or the storage cannot be used any more, for this reason. The node must stop, and report this event.
-    case failed(String, as: EventKind)
-    case sessionOpened(SessionID)
-    /// The number of client sessions that expired when this entry was applied.
-    case sessionsExpired(Int, at: LogIndex)
-}
-
 /// The complete state at one log position: the machine's state and the client sessions.
 package struct StateView: Sendable {
     package let machine: any SnapshotView
@@ -140,7 +124,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
     /// purpose.
     let clock: @Sendable () -> UInt64
-    let report: @Sendable (ApplyReport) -> Void
+    let tracer: RaftTracer
+    let report: @Sendable (Mail) -> Void
     private let queue = WorkQueue<ApplyRequest>()
     /// The number of requests in `state.held`, for other threads.
     private let heldCount = Atomic<Int>(0)
@@ -160,8 +145,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         gauge: SessionGauge = SessionGauge(), pulse: LivenessCounters = LivenessCounters(),
         tally: ProposalTally = ProposalTally(), forwarded: ForwardedCalls = ForwardedCalls(),
         crashes: CrashCounter = CrashCounter(), logEnd: LogIndex? = nil,
-        clock: @escaping @Sendable () -> UInt64 = { 0 },
-        report: @escaping @Sendable (ApplyReport) -> Void
+        clock: @escaping @Sendable () -> UInt64 = { 0 }, tracer: RaftTracer = .silent,
+        report: @escaping @Sendable (Mail) -> Void
     ) {
         state = ApplierState(applied: applied)
         self.machine = machine
@@ -180,6 +165,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         self.logEnd = logEnd
         release = MachineRelease(of: machine)
         self.clock = clock
+        self.tracer = tracer
         self.report = report
     }
 
@@ -296,7 +282,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             }
         }
         guard makeDurable() else { return }
-        report(.applied(through: state.applied))
+        report(.input(.applied(through: state.applied)))
     }
 
     private func drop(_ order: ApplyRequest) {
@@ -349,7 +335,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             guard !state.isUnconfirmed || confirmState(in: snapshot.cluster) else { return }
             guard snapshot.last.index > state.applied || isOtherCluster else {
                 // A machine that stores its applied index itself already has this state, or a later one (rules C5, S2).
-                if state.isDurable == true { report(.applied(through: snapshot.last.index)) }
+                if state.isDurable == true { report(.input(.applied(through: snapshot.last.index))) }
                 return
             }
             let work = MachineWork.restoring(snapshot.last.index)
@@ -359,7 +345,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             guard !snapshot.isWithoutBody else {
                 state.isWitness = true
                 state.applied = snapshot.last.index
-                report(.applied(through: state.applied))
+                report(.input(.applied(through: state.applied)))
                 return
             }
             do {
@@ -382,9 +368,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         guard let failed = error as? FailedCommand else {
             state.condition = .failed
             let reason = "storage failed: entries from \(state.applied.next) on could not be read: \(error)"
-            return report(.failed(reason, as: .storageFailed))
+            return report(.failure(NodeFailure(reason, as: .storageFailed)))
         }
-        report(.applied(through: state.applied))
+        report(.input(.applied(through: state.applied)))
         halt(before: state.applied.next, failed.reason)
         if let proposal = failed.proposal {
             let message = "\(failed.reason), at entry \(state.applied.next): other nodes may apply the command"
@@ -394,7 +380,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     func halt(before index: LogIndex, _ reason: String) {
         state.condition = .halted
-        report(.halted(RaftStatus.Halt(index: index, reason: reason)))
+        report(.input(.machineHalted(RaftStatus.Halt(index: index, reason: reason))))
     }
 
     private func fail(_ waiters: WaiterQueue, _ error: RaftError) {
@@ -454,11 +440,11 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 fail(waiters, refusal)
                 return
             }
-            report(.applied(through: index))
+            report(.input(.applied(through: index)))
         } catch let error as StorageError where error.code == .missing {
             state.isAwaitingState = true
             state.held = [.apply(through: index, entries: [], waiters: waiters)]
-            report(.missing(state.applied.next))
+            report(.entryMissing(state.applied.next))
         } catch {
             stopApplying(error)
             fail(waiters, refusal)
@@ -479,7 +465,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     private func pause(before rest: ApplyRequest) {
         state.isPaused = true
         state.held = [rest]
-        report(.applied(through: state.applied))
+        report(.input(.applied(through: state.applied)))
         let job = ClosureJob { [self] in
             submit(.goOn)
             run()

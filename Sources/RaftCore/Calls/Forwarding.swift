@@ -95,7 +95,7 @@ extension Driver {
         var refusal = leadersRefusal(forTimeouts: 2)
         for proposal in proposals where proposal.isForwardable {
             if refusal == nil, !calls.forwarding.add(proposal, of: ownRun, at: now, options) {
-                refusal = Self.overloaded
+                refusal = .tooManyCalls
             }
             if let refusal { proposalTally.fail(proposal, refusal) }
         }

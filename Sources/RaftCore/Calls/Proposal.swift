@@ -4,8 +4,8 @@ import Synchronization
 
 /// A call that waits for the outcome of one command. Ends exactly once, as committed, rejected or unknown (rule W1).
 package class Proposal: @unchecked Sendable {
-    // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and subclasses
-    // hold nothing but an immutable completion.
+    // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and
+    // subclasses hold nothing but an immutable completion.
     package let payload: [UInt8]
     /// The version of the machine that the command needs (rule C9).
     let version: Int
@@ -123,7 +123,7 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
     // Unchecked, because the outcome is written once, before this proposal counts as ended, and read after all have.
     // The group's counter orders the two.
     private let group: ProposalGroup
-    package private(set) var outcome: Result<Output, RaftError> = .failure(Driver.ended)
+    package private(set) var outcome: Result<Output, RaftError> = .failure(.shuttingDown)
 
     package init(payload: [UInt8], version: Int, fence: Term?, trace: TraceContext?, group: ProposalGroup) {
         self.group = group

@@ -81,7 +81,7 @@ extension Driver {
             return
         }
         directory.isCheckPlanned = true
-        let job = ClosureJob { [handle] in handle.post(.addressCheck) }
+        let job = ClosureJob { [mailbox] in mailbox.post(.peer(.addressCheck)) }
         environment.driverQueue.schedule(job, at: now + directory.pause)
         directory.pause = min(2 * directory.pause, MemberDirectory.longestPause)
     }
@@ -96,8 +96,8 @@ extension Driver {
                 var places = record.addresses
                 if case .reached(let address) = directory.attempts[id] { places.append(address) }
                 places += directory.configured[id] ?? []
-                _ = transport.findNode(id, at: places[...]) { [handle] result in
-                    if case .success(let address) = result { handle.post(.found(id, at: address)) }
+                _ = transport.findNode(id, at: places[...]) { [mailbox] result in
+                    if case .success(let address) = result { mailbox.post(.peer(.found(id, at: address))) }
                 }
             }
         }
@@ -142,8 +142,8 @@ extension Driver {
     func testAddresses(of request: ChangeRequest, for call: CallID) -> Bool {
         guard engine.role == .leader, request.refusal(inEffect: engine.effective.id) == nil else { return false }
         let moves = Membership.addressChanges(in: request.changes).filter { engine.membership.slot(of: $0.id) != nil }
-        return transport.findNodes(moves[...]) { [handle] failure in
-            handle.post(failure.map { .callFailed(call, $0) } ?? .input(.changeRequested(call, request)))
+        return transport.findNodes(moves[...]) { [mailbox] failure in
+            mailbox.post(failure.map { .callFailed(call, $0) } ?? .input(.changeRequested(call, request)))
         }
     }
 }

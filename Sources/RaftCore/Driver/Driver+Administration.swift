@@ -7,14 +7,14 @@ extension Driver {
     @discardableResult
     package func submit(_ call: AdminCall, as id: CallID? = nil) -> CallID {
         let id = id ?? CallID(rawValue: mailbox.makeID())
-        if !handle.post(.call(id, call)) { call.completion(.failure(Self.ended)) }
+        post(.call(id, call))
         return id
     }
 
     func begin(_ call: AdminCall, as id: CallID) {
         if let failure { return call.completion(.failure(failureForCalls(failure))) }
         guard calls.administration.count(where: { $0.call.code == call.code }) < 64 else {
-            return call.completion(.failure(Self.overloaded))
+            return call.completion(.failure(.tooManyCalls))
         }
         calls.administration.append((id, call))
         if let spans, let trace = call.trace { spans.changeBegan(id, trace) }
@@ -35,7 +35,7 @@ extension Driver {
     }
 
     func callEnded(_ id: CallID, _ outcome: CallOutcome) {
-        if id == Self.addressRepair { post(.addressesRecorded) }
+        if id == Self.addressRepair { post(.peer(.addressesRecorded)) }
         guard let position = calls.administration.firstIndex(where: { $0.id == id }) else { return }
         let call = calls.administration.remove(at: position).call
         let failure: RaftError? =

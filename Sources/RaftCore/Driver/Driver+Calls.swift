@@ -14,7 +14,7 @@ extension Driver {
         if proposals.contains(where: { $0.version > 1 }) { proposals = withoutTooNew(proposals) }
         let room = max(0, options.inboxCalls - calls.proposals.count - applierBacklog)
         if proposals.count > room {
-            for proposal in proposals.dropFirst(room) { proposalTally.fail(proposal, Self.overloaded) }
+            for proposal in proposals.dropFirst(room) { proposalTally.fail(proposal, .tooManyCalls) }
             proposals.removeLast(proposals.count - room)
         }
         return proposals
@@ -71,7 +71,7 @@ extension Driver {
         }
         guard calls.reads.count + machine.applier.queuedCount < options.inboxCalls else {
             observers.readFailed()
-            read.fail(Self.overloaded)
+            read.fail(.tooManyCalls)
             return
         }
         if kind == .anyAge {
@@ -87,15 +87,6 @@ extension Driver {
         observers.latencies.readRequested(calls.lastRead, at: now)
         if let spans, let trace = read.trace { spans.readRequested(calls.lastRead, trace) }
         step(.readRequested(ReadID(rawValue: calls.lastRead), kind))
-    }
-
-    /// The function through which the applier reports to the driver. Any thread. A read that returns after the node
-    /// has stopped fails.
-    var machineReport: @Sendable (ApplyReport) -> Void {
-        { [handle] report in
-            guard !handle.post(.machine(report)), case .unproven(let read) = report else { return }
-            read.fail(Self.ended)
-        }
     }
 
     func abandon(after index: LogIndex) {

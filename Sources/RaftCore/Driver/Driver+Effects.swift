@@ -53,7 +53,7 @@ extension Driver {
             observers.slowness.answered(by: peer, after: nanoseconds)
         case .identityChanged: transport.updateIdentity(identity)
         case .callEnded(let id, let outcome): callEnded(id, outcome)
-        case .fence(let reason): fail(reason, as: .nodeFenced)
+        case .fence(let reason): fail(NodeFailure(reason, as: .nodeFenced))
         case .trace(let event):
             observers.tally.note(event)
             trace(event)

@@ -36,9 +36,10 @@ extension Driver {
         }
         if storage.isInline { writer.run() } else { storage.serialQueue.schedule(writer) }
         fail(
-            "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); started again, it joins "
-                + "as incarnation \(incarnation), and the cluster takes it in as a learner", as: .nodeDisowned,
-            .amnesiac)
+            NodeFailure(
+                "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); started again, it joins "
+                    + "as incarnation \(incarnation), and the cluster takes it in as a learner", as: .nodeDisowned,
+                code: .amnesiac))
     }
 
     /// Updates a mark that is older than this node's identity, once the configuration contains this node.
@@ -58,10 +59,13 @@ extension Driver {
 
     package func reached(_ member: Member, processRun: ProcessRun) {
         runs.remember(member, processRun)
-        post(.reached(member, processRun.versions))
+        post(.peer(.greeted(by: member.id, objection: nil)))
+        post(.input(.reached(member, processRun.versions)))
     }
 
-    package func refusedAsAmnesiac(by peer: NodeID, _ reason: String) { post(.refusedAsAmnesiac(peer, reason)) }
+    package func refusedAsAmnesiac(by peer: NodeID, _ reason: String) {
+        post(.peer(.greeted(by: peer, objection: reason)))
+    }
 }
 
 /// A job that writes the new identity of this node, after all writes of the former one.

@@ -53,7 +53,7 @@ extension Driver {
             if let why = reasonForNoLeader() { return RaftError(.notLeader, "no leader: \(why)") }
             return RaftError(.notLeader, "no leader is known at the moment: try again")
         case .notFormed: return RaftError(.notFormed, "this node belongs to no cluster yet: bootstrap one first")
-        case .overloaded: return Self.overloaded
+        case .overloaded: return .tooManyCalls
         case .diskFull(let nodes): return withoutRoom(nodes)
         case .halted: return halted
         case .transferring(let target):
@@ -95,10 +95,10 @@ extension Driver {
     /// Sends the status to its subscribers if it has changed, after the effects that it describes (rule W5).
     func publish() {
         guard !observers.subscribers.isEmpty else { return }
-        let metrics = metrics(now)
-        guard metrics != observers.publishedMetrics else { return }
-        observers.publishedMetrics = metrics
-        for subscriber in observers.subscribers.values { subscriber.yield(metrics) }
+        let leadership = RaftLeadership(term: engine.term, leader: leaderHint, role: role)
+        var subscribers = observers.subscribers
+        subscribers.publish(engine, leadership) { metrics(now) }
+        observers.subscribers = subscribers
     }
 
     package func metrics(_ now: Instant) -> RaftStatus {

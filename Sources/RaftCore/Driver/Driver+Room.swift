@@ -4,11 +4,7 @@ import RaftMembership
 extension Driver {
     func probeDisk(_ bytes: Int) {
         guard storage.isInline else { return storage.writer.probe(bytes: bytes) }
-        do {
-            post(.storage(.probed(hasRoom: try storage.log.hasRoom(forEntries: bytes))))
-        } catch {
-            post(.storage(.failed(error)))
-        }
+        storage.writer.perform(probe: bytes)
     }
 
     /// Returns the error for proposals that were not appended because the disks of `nodes` are full.

@@ -6,7 +6,7 @@ extension Driver {
     func takeSnapshot(_ order: UInt64, _ snapshot: Snapshot) {
         spans?.snapshotBegan(order, snapshot)
         guard let builder = snapshotWork.builder else {
-            post(.snapshot(.taken(order, .impossible("this storage keeps no snapshots"))))
+            post(.input(.snapshotTaken(order, .impossible("this storage keeps no snapshots"))))
             return
         }
         // A witness has no state, so its snapshot contains only a position (rule X2). It waits for its turn in the
@@ -16,20 +16,23 @@ extension Driver {
             return
         }
         submit(
-            .view { [handle] result in
+            .view { [mailbox] result in
                 switch result {
                 case .success(let view?): builder.take(order, snapshot, from: view)
                 case .success(nil):
-                    handle.post(.snapshot(.taken(order, .impossible("this machine gives no snapshots"))))
+                    mailbox.post(.input(.snapshotTaken(order, .impossible("this machine gives no snapshots"))))
                 case .failure(let error):
-                    handle.post(.snapshot(.taken(order, .failed("the machine gave no snapshot: \(error)"))))
+                    mailbox.post(.input(.snapshotTaken(order, .failed("the machine gave no snapshot: \(error)"))))
                 }
             })
     }
 
     func restore(_ snapshot: Snapshot) {
         guard let builder = snapshotWork.builder else {
-            fail("the log begins after entry \(snapshot.last), and this storage keeps no snapshots", as: .nodeFenced)
+            fail(
+                NodeFailure(
+                    "the log begins after entry \(snapshot.last), and this storage keeps no snapshots", as: .nodeFenced)
+            )
             return
         }
         machine.handedThrough = max(machine.handedThrough, snapshot.last.index)
@@ -43,40 +46,18 @@ extension Driver {
             let reader = try storage.snapshots?.open(snapshot.id, of: engine.group)
             submit(.restore(snapshot) { builder.restore(snapshot, from: reader, $0) })
         } catch {
-            fail("snapshot \(snapshot.id) could not be restored: \(error)", as: .storageFailed)
+            fail(.notRestored(snapshot, error))
         }
     }
 
     func receiveSnapshot(_ snapshot: Snapshot, at offset: UInt64, _ bytes: [UInt8]) {
         guard let carrier = snapshotWork.carrier else {
             post(
-                .snapshot(
-                    .notReceived(snapshot.id, StorageError(.misuse, "this storage keeps no snapshots"))))
+                .input(
+                    .snapshotNotReceived(
+                        snapshot.id, "snapshot \(snapshot.id) was not received: this storage keeps no snapshots")))
             return
         }
         carrier.submit(.receive(snapshot, offset: offset, bytes))
-    }
-
-    func take(_ report: SnapshotReport) {
-        switch report {
-        case .taken(let order, let result):
-            spans?.snapshotEnded(order, result.failure)
-            step(.snapshotTaken(order, result))
-        case .read(let bytes, let offset, let peer, let stream):
-            observers.tally.snapshots.sentBytes &+= UInt64(bytes.count)
-            step(.snapshotRead(bytes, offset: offset, for: peer, stream: stream))
-        case .damaged(let id, let error): step(.snapshotDamaged(id, "\(error)"))
-        case .verified(let input): step(input)
-        case .received(let id, let written, let isWhole):
-            step(.snapshotReceived(id, written: written, isWhole: isWhole))
-        case .notReceived(let id, let error):
-            step(.snapshotNotReceived(id, "snapshot \(id) was not received: \(error)"))
-        case .restored(let restoration):
-            let builder = snapshotWork.builder
-            submit(.restored(restoration) { builder?.release($0) })
-        case .notRestored(let snapshot, let error):
-            fail("snapshot \(snapshot.id) could not be restored: \(error)", as: .storageFailed)
-        case .unreadable(let snapshot, let error): submit(.unreadable(snapshot, "\(error)"))
-        }
     }
 }

@@ -4,7 +4,8 @@ import RaftTracing
 // Stops the node, after a failure or on request. All pending calls end then (rules W1, R3).
 extension Driver {
     /// Stops the node after a failure. Other nodes may still commit entries that it has appended.
-    func fail(_ reason: String, as kind: EventKind, _ code: RaftError.Code = .failed) {
+    func fail(_ cause: NodeFailure) {
+        let (reason, kind, code) = (cause.reason, cause.event, cause.code)
         guard failure == nil else { return }
         let error = RaftError(code, reason)
         handOver()
@@ -38,6 +39,7 @@ extension Driver {
             flushStorage()
         } while !engine.effects.isEmpty
         handOver()
+        publish()
         isStopped = true
         let error = RaftError(.stopped, "the node is shutting down")
         if failure == nil { failure = error }
@@ -47,26 +49,10 @@ extension Driver {
         engine.effects.removeAll()
         endCalls(
             unknown: RaftError(.unknown, "the node was shut down before the command was committed"), rejected: error)
-        for subscriber in observers.subscribers.values { subscriber.finish() }
-        observers.subscribers = [:]
-        observers.watchers.finish()
+        observers.subscribers.finish()
         snapshotWork.cancel()
         // Close storage after the applier's last request: nothing uses storage then.
         submit(.finish { [storage] in storage.close(completion) })
-    }
-
-    /// Answers a call that arrived after the node had stopped.
-    func refuse(_ mail: Mail, _ error: RaftError) {
-        switch mail {
-        case .call(_, let call): call.completion(.failure(error))
-        case .status(let completion): completion(metrics(environment.now()))
-        case .statistics(let completion): completion(statistics(environment.now()))
-        case .subscribe(let continuation, _): continuation.finish()
-        case .watch(let watcher, _): watcher.finish()
-        case .machine(.unproven(let read)): read.fail(error)
-        case .stop(let completion): completion()
-        default: break
-        }
     }
 
     private func endCalls(unknown: RaftError, rejected: RaftError) {
@@ -80,7 +66,4 @@ extension Driver {
         for (_, call) in calls.administration { call.completion(.failure(call.outlivesNode ? unknown : rejected)) }
         calls.administration = []
     }
-
-    static let ended = RaftError(.stopped, "the node is shutting down")
-    static let overloaded = RaftError(.overloaded, "the node has too many calls waiting: try again later")
 }

@@ -27,9 +27,7 @@ package final class Driver: @unchecked Sendable {
     let snapshotWork: SnapshotWork
     /// The current run of this node, and the last known runs of its peers (rule M10).
     let runs: PeerRuns
-    /// The reference through which the driver's parts post mail to it.
-    let handle: DriverHandle
-    let proposalTally = ProposalTally()
+    var proposalTally: ProposalTally { mailbox.tally }
     let onFailure: @Sendable (RaftError) -> Void
     /// The last metrics of a node that has stopped.
     private let finalMetrics = Mutex<RaftMetrics?>(nil)
@@ -86,47 +84,32 @@ package final class Driver: @unchecked Sendable {
             own: ProcessRun(
                 startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
                 versions: engine.knownVersions))
-        mailbox = Mailbox(maximumCalls: options.inboxCalls, maximumEnvelopes: options.inboxMessages)
-        let handle = DriverHandle(mailbox: mailbox, serialQueue: environment.driverQueue)
-        self.handle = handle
-        alarm = Alarm(on: environment.driverQueue) { handle.post(.alarm) }
+        let mailbox = Mailbox(options, on: environment.driverQueue)
+        self.mailbox = mailbox
+        alarm = Alarm(on: environment.driverQueue) { mailbox.post(.alarm) }
         self.storage = StorageAccess(
             storage, on: storageQueue, environment, group: engine.group, options: options, pulse: pulse,
-            report: { handle.post(.storage($0)) })
+            report: { mailbox.post($0) })
         snapshotWork = SnapshotWork(
             storage: storage, group: engine.group, environment: environment, pulse: pulse
-        ) { handle.post(.snapshot($0)) }
+        ) { mailbox.post($0) }
         machine = MachineAccess(
             gate: ReadGate(environment: environment), base: engine.log.base.index)
         machine.applier = makeApplier(self)
+        // A transport delivers messages as soon as it listens. Before its start, a node does not know what it has
+        // promised (rule R6), nor that its state machine first needs the state of a snapshot (rule S2).
+        mailbox.post(.input(.started))
     }
 
     // MARK: Any thread
 
-    /// Queues the start before all other input, and keeps the driver from running until `begin`.
-    ///
-    /// A transport delivers messages as soon as it listens. Before its start, a node does not know what it has promised
-    /// (rule R6), nor that its machine first needs the state of a snapshot (rule S2).
-    func awaitStart() { _ = mailbox.post(.started) }
-
     /// Starts the driver. It stays in memory until it has stopped or is discarded.
-    func begin() {
-        handle.driver = self
-        handle.serialQueue.schedule(self)
-    }
+    func begin() { mailbox.open(for: self) }
 
     /// Drops the driver without a shutdown, like a crash of its process. For simulations, on the driver's queue.
-    package func discard() { handle.driver = nil }
+    package func discard() { mailbox.discard() }
 
-    func post(_ mail: Mail) { wake(mailbox.post(mail)) }
-
-    func wake(_ posting: Mailbox.Posting) {
-        switch posting {
-        case .wake: handle.serialQueue.schedule(self)
-        case .wakeBehindOthers: handle.serialQueue.scheduleBehindOthers(self)
-        case .queued, .full, .closed: break
-        }
-    }
+    func post(_ mail: Mail) { mailbox.post(mail) }
 
     /// The configuration in effect, as far as this node knows. Can be read from any thread.
     package internal(set) var membership: Membership {
@@ -152,7 +135,7 @@ extension Driver: Job {
             turn()
             if isStopped { return end() }
         }
-        environment.driverQueue.schedule(self)
+        environment.driverQueue.schedule(mailbox)
     }
 
     /// Processes all input that has arrived, and carries out effects until none are left.
@@ -178,9 +161,8 @@ extension Driver: Job {
         if engine.term != greetings.term { announceTerm() }
         let hasLease = publishLease() > now
         if hasLease != observers.tracedLease { traceLease(hasLease) }
-        if !observers.subscribers.isEmpty { publish() }
         spans?.follow(engine)
-        if !observers.watchers.isEmpty { tellWatchers() }
+        publish()
     }
 
     /// Handles the timer, and steps the engine if its deadline has passed.
@@ -330,7 +312,7 @@ extension Driver {
                 for position in inHand.writeIDs.indices { step(.persisted(inHand.writeIDs[position])) }
             }
         } catch {
-            fail("storage failed: \(error)", as: .storageFailed)
+            fail(.storage(error))
         }
     }
 
@@ -362,7 +344,7 @@ extension Driver {
                 batch.lastIndex == due
             {
                 machine.handedThrough = due
-                if machine.applier.apply(batch, &calls.proposals) { applied(through: due) }
+                if machine.applier.apply(batch, &calls.proposals) { take(.applied(through: due)) }
                 return
             }
             handOver()
@@ -371,12 +353,6 @@ extension Driver {
         machine.isBehind = false
         machine.applier.run()
     }
-
-    /// Tells the engine that the machine has applied all entries up to `index`.
-    func applied(through index: LogIndex) {
-        observers.applied(through: index, after: engine.appliedIndex, at: now)
-        step(.applied(through: index))
-    }
 }
 
 extension Driver {
@@ -384,25 +360,31 @@ extension Driver {
     private func end() {
         finalMetrics.withLock { $0 = statistics(now) }
         let left = mailbox.close()
-        let error = RaftError(.stopped, "the node is shutting down")
-        for proposal in left.proposals { proposalTally.fail(proposal, error) }
-        for read in left.reads { read.fail(error) }
-        for mail in left.mail { refuse(mail.content, error) }
-        handle.driver = nil
+        for proposal in left.proposals { proposalTally.fail(proposal, .shuttingDown) }
+        for read in left.reads { read.fail(.shuttingDown) }
+        for (_, mail) in left.mail {
+            if case .status(let completion) = mail { completion(metrics(now)) }
+            if case .metrics(let completion) = mail { completion(statistics(now)) }
+            mail.refuse()
+        }
     }
 }
 
 extension Driver: TransportReceiver {
-    package func received(one envelope: Envelope) { wake(mailbox.post(envelope: envelope)) }
-    package func received(_ envelopes: [Envelope]) { wake(mailbox.post(envelopes: envelopes)) }
+    package func received(one envelope: Envelope) { mailbox.post(envelope: envelope) }
+    package func received(_ envelopes: [Envelope]) { mailbox.post(envelopes: envelopes) }
     package func connected(_ member: Member, clientAddresses: [String]) {
-        post(.connected(member, clientAddresses: clientAddresses))
+        post(.peer(.connected(member.id, clientAddresses: clientAddresses)))
+        post(.input(.connected(member)))
     }
-    package func disconnected(_ id: NodeID) { post(.disconnected(id)) }
-    package func unreachable(_ id: NodeID, _ reason: String) { post(.unreachable(id, reason)) }
-    package func dialled(_ id: NodeID, at address: String?) { post(.dialled(id, at: address)) }
+    package func disconnected(_ id: NodeID) {
+        post(.peer(.disconnected(id)))
+        post(.input(.disconnected(id)))
+    }
+    package func unreachable(_ id: NodeID, _ reason: String) { post(.input(.unreachable(id, reason))) }
+    package func dialled(_ id: NodeID, at address: String?) { post(.peer(.dialled(id, at: address))) }
     package func receivedFromTheFuture(_ id: NodeID, in term: Term, _ reason: String) {
-        post(.futureMessage(id, term, reason))
+        post(.input(.futureMessage(id, term, reason)))
     }
 }
 
@@ -425,36 +407,4 @@ private struct Alarm {
     }
 
     mutating func rang() { deadline = .distantFuture }
-}
-
-/// A reference to the driver, through which the driver's parts post mail.
-///
-/// `@unchecked Sendable`: `driver` is set before the driver runs for the first time. After that, only the driver's
-/// queue uses it. All other properties are constants.
-final class DriverHandle: Job, @unchecked Sendable {
-    private let mailbox: Mailbox
-    /// The queue on which the driver runs.
-    let serialQueue: any TimedQueue
-    /// The driver, from its start until it has stopped. Clearing this property breaks the reference cycle. It is not
-    /// weak, because a weak reference would make each retain of the driver slow.
-    fileprivate(set) var driver: Driver?
-
-    init(mailbox: Mailbox, serialQueue: any TimedQueue) {
-        self.mailbox = mailbox
-        self.serialQueue = serialQueue
-    }
-
-    /// Posts mail to the driver. Any thread may call this.
-    /// - Returns: false when the node has ended.
-    @discardableResult
-    func post(_ mail: Mail) -> Bool {
-        switch mailbox.post(mail) {
-        case .wake, .wakeBehindOthers: serialQueue.schedule(self)
-        case .closed: return false
-        case .queued, .full: break
-        }
-        return true
-    }
-
-    func run() { driver?.run() }
 }

@@ -1,42 +1,14 @@
 import RaftMembership
-import RaftTracing
 import Synchronization
 
-/// A report, call or event for the driver, from outside its queue.
-enum Mail: Sendable {
-    case storage(StorageReport)
-    case machine(ApplyReport)
-    case snapshot(SnapshotReport)
-    case input(Input)
-    case call(CallID, AdminCall)
-    case callFailed(CallID, String)
-    case connected(Member, clientAddresses: [String])
-    case reached(Member, Versions)
-    case disconnected(NodeID)
-    case unreachable(NodeID, String)
-    case dialled(NodeID, at: String?)
-    /// The member addresses in this node's settings.
-    case memberAddresses([NodeID: [String]])
-    case addressCheck
-    case found(NodeID, at: String)
-    case addressesRecorded
-    case futureMessage(NodeID, Term, String)
-    case refusedAsAmnesiac(NodeID, String)
-    case alarm
-    case started
-    case status(@Sendable (RaftStatus) -> Void)
-    case statistics(@Sendable (RaftMetrics) -> Void)
-    case subscribe(AsyncStream<RaftStatus>.Continuation, UInt64)
-    case watch(Watcher, UInt64)
-    case unsubscribe(UInt64)
-    case beat
-    case shutdownAnnounced
-    case stop(@Sendable () -> Void)
-}
-
-/// The driver's inbox: one lock, and one array for each kind of input. A post wakes the driver only if it is idle, and
-/// the driver takes everything at once.
-final class Mailbox: Sendable {
+/// The driver's inbox: one lock, and one array for each kind of input. Any thread may post.
+///
+/// A post wakes the driver only if it is idle, and the driver takes everything at once. A call that finds no room, or a
+/// node that has stopped, ends here.
+///
+/// `@unchecked Sendable`: `reader` is set before the mailbox is scheduled for the first time, and after that only its
+/// queue uses it.
+final class Mailbox: Job, @unchecked Sendable {
     struct Contents: Sendable {
         /// Messages of peers.
         var messages: [Envelope] = []
@@ -51,20 +23,34 @@ final class Mailbox: Sendable {
 
     private struct State {
         var contents = Contents()
-        var isScheduled = false
+        /// True at first, so that nothing runs before `open`.
+        var isScheduled = true
         var isClosed = false
         var droppedMessages: UInt64 = 0
         var pace = AdaptiveBatching()
+
+        /// Returns whether the driver is idle, so that the caller must schedule it.
+        mutating func wake() -> Bool {
+            defer { isScheduled = true }
+            return !isScheduled
+        }
     }
 
+    /// The counters of proposals that end without an output.
+    let tally = ProposalTally()
     private let state = Mutex(State())
     private let lastID = Atomic<UInt64>(0)
     private let maximumCalls: Int
     private let maximumEnvelopes: Int
+    private let queue: any TimedQueue
+    /// The driver, from its start until it has stopped. It is not weak, because a weak reference would make each retain
+    /// of the driver slow.
+    @exclusivity(unchecked) private var reader: (any Job)?
 
-    init(maximumCalls: Int, maximumEnvelopes: Int) {
-        self.maximumCalls = maximumCalls
-        self.maximumEnvelopes = maximumEnvelopes
+    init(_ options: EngineOptions, on queue: any TimedQueue) {
+        maximumCalls = options.inboxCalls
+        maximumEnvelopes = options.inboxMessages
+        self.queue = queue
     }
 
     /// The number of messages, calls and reports that wait.
@@ -76,81 +62,100 @@ final class Mailbox: Sendable {
     /// Returns a new identifier for a call or a subscriber, from 1 on.
     func makeID() -> UInt64 { lastID.add(1, ordering: .relaxed).newValue }
 
-    enum Posting {
-        /// The driver is idle: schedule it.
-        case wake
-        /// The driver is idle: schedule it behind others, so that they can post too.
-        case wakeBehindOthers
-        case queued
-        /// The queue is full.
-        case full
-        /// The node has stopped.
-        case closed
-    }
+    // MARK: Any thread
 
-    func post(_ mail: Mail) -> Posting {
-        state.withLock { state in
-            if state.isClosed { return .closed }
+    /// - Returns: false if the node has stopped.
+    @discardableResult
+    func post(_ mail: Mail) -> Bool {
+        let wakes: Bool? = state.withLock { state in
+            if state.isClosed { return nil }
             state.contents.mail.append((state.contents.messages.count, mail))
-            return Self.wake(&state)
+            return state.wake()
         }
+        if wakes == true { queue.schedule(self) }
+        if wakes == nil { mail.refuse() }
+        return wakes != nil
     }
 
     /// Posts a peer's message, or drops it if the mailbox is full. Raft allows messages to be lost (rule N2).
-    func post(envelope: Envelope) -> Posting {
-        state.withLock { state in
-            if state.isClosed { return .closed }
-            guard state.contents.messages.count < maximumEnvelopes else {
-                state.droppedMessages += 1
-                return .full
+    func post(envelope: Envelope) { postMessages(count: 1) { $0.append(envelope) } }
+
+    func post(envelopes: [Envelope]) { postMessages(count: envelopes.count) { $0.append(contentsOf: envelopes) } }
+
+    @inline(__always)
+    private func postMessages(count: Int, _ append: (inout [Envelope]) -> Void) {
+        let wakes = state.withLock { state in
+            if state.isClosed { return false }
+            guard state.contents.messages.count + count <= maximumEnvelopes else {
+                state.droppedMessages += UInt64(count)
+                return false
             }
-            state.contents.messages.append(envelope)
-            return Self.wake(&state)
+            append(&state.contents.messages)
+            return state.wake()
         }
+        if wakes { queue.schedule(self) }
     }
 
-    func post(envelopes: [Envelope]) -> Posting {
-        state.withLock { state in
-            if state.isClosed { return .closed }
-            guard state.contents.messages.count + envelopes.count <= maximumEnvelopes else {
-                state.droppedMessages += UInt64(envelopes.count)
-                return .full
-            }
-            state.contents.messages.append(contentsOf: envelopes)
-            return Self.wake(&state)
-        }
-    }
-
-    func post(proposal: Proposal) -> Posting {
-        state.withLock { state in
+    func post(proposal: Proposal) {
+        let posting: Posting = state.withLock { state in
             if state.isClosed { return .closed }
             if state.contents.proposals.count >= maximumCalls { return .full }
             state.contents.proposals.append(proposal)
-            if state.isScheduled { return .queued }
-            state.isScheduled = true
+            guard state.wake() else { return .queued }
             return state.pace.gathers() ? .wakeBehindOthers : .wake
         }
+        finish(posting) { tally.fail(proposal, $0) }
     }
 
-    /// Posts proposals in order, as many as there is room for. `taken` is their number.
-    func post(proposals: [Proposal]) -> (posting: Posting, taken: Int) {
-        state.withLock { state in
-            if state.isClosed { return (.closed, 0) }
-            let room = max(0, maximumCalls - state.contents.proposals.count)
-            guard room > 0 else { return (.full, 0) }
-            state.contents.proposals.append(contentsOf: proposals.prefix(room))
-            return (Self.wake(&state), min(room, proposals.count))
+    /// Posts proposals in order, as many as there is room for.
+    func post(proposals: [Proposal]) {
+        var taken = 0
+        let posting: Posting = state.withLock { state in
+            if state.isClosed { return .closed }
+            taken = min(proposals.count, max(0, maximumCalls - state.contents.proposals.count))
+            state.contents.proposals.append(contentsOf: proposals.prefix(taken))
+            return taken > 0 && state.wake() ? .wake : .queued
+        }
+        if posting == .wake { queue.schedule(self) }
+        for proposal in proposals.dropFirst(taken) {
+            tally.fail(proposal, posting == .closed ? .shutDown : .tooManyCalls)
         }
     }
 
-    func post(read: MachineRead) -> Posting {
-        state.withLock { state in
+    func post(read: MachineRead) {
+        let posting: Posting = state.withLock { state in
             if state.isClosed { return .closed }
             if state.contents.reads.count >= maximumCalls { return .full }
             state.contents.reads.append(read)
-            return Self.wake(&state)
+            return state.wake() ? .wake : .queued
+        }
+        finish(posting) { read.fail($0) }
+    }
+
+    private enum Posting { case wake, wakeBehindOthers, queued, full, closed }
+
+    /// Does the part of a post that must not hold the lock.
+    @inline(__always)
+    private func finish(_ posting: Posting, refuse: (RaftError) -> Void) {
+        switch posting {
+        case .wake: queue.schedule(self)
+        // The others may post too, which makes a larger batch.
+        case .wakeBehindOthers: queue.scheduleBehindOthers(self)
+        case .queued: break
+        case .full: refuse(.tooManyCalls)
+        case .closed: refuse(.shutDown)
         }
     }
+
+    // MARK: The driver
+
+    /// Lets `reader` run from now on whenever there is input, and keeps it in memory until `close`.
+    func open(for reader: any Job) {
+        self.reader = reader
+        queue.schedule(self)
+    }
+
+    func run() { reader?.run() }
 
     /// Moves all queued input into `contents`, which must be empty. Returns false if there is none; the mailbox is then
     /// idle.
@@ -166,18 +171,56 @@ final class Mailbox: Sendable {
         }
     }
 
-    /// Closes the mailbox, and returns the input that was not processed.
+    /// Closes the mailbox and releases its reader. Returns the input that was not processed.
     func close() -> Contents {
-        state.withLock { state in
+        reader = nil
+        return state.withLock { state in
             state.isClosed = true
             defer { state.contents = Contents() }
             return state.contents
         }
     }
 
-    private static func wake(_ state: inout State) -> Posting {
-        if state.isScheduled { return .queued }
-        state.isScheduled = true
-        return .wake
+    /// Releases the reader, as a crash of the process would. No call ends.
+    func discard() { reader = nil }
+}
+
+/// A policy that decides whether a proposal wakes the driver at once, or lets more proposals gather first.
+///
+/// With one client, waking at once is faster. With many clients, gathering is faster, because a batch costs little more
+/// than a single command. The driver does not know the number of clients. So it lets proposals gather now and then: if
+/// it finds many of them, it does so again; if it finds few, it wakes at once for a while.
+struct AdaptiveBatching: Sendable {
+    /// The number of proposals in one drain that makes gathering worth a thread switch.
+    private static let crowd = 8
+    private static let shortest = 64
+    private static let longest = 4096
+
+    /// The number of wake-ups without gathering that are left before the next trial.
+    private var atOnce = Self.shortest
+    private var interval = Self.shortest
+    /// Whether the next drain follows a wake-up that let proposals gather.
+    private var isTrial = false
+
+    /// Returns whether an idle driver should let more proposals arrive before it runs.
+    mutating func gathers() -> Bool {
+        if atOnce > 0 {
+            atOnce -= 1
+            return false
+        }
+        isTrial = true
+        return true
+    }
+
+    /// Records that the driver took `count` proposals from its mailbox.
+    mutating func drained(_ count: Int) {
+        guard isTrial else { return }
+        isTrial = false
+        if count >= Self.crowd {
+            interval = Self.shortest
+        } else {
+            interval = min(2 * interval, Self.longest)
+            atOnce = interval
+        }
     }
 }

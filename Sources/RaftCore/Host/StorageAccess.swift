@@ -22,7 +22,7 @@ final class StorageAccess: @unchecked Sendable {
 
     init(
         _ log: any LogStorage, on serialQueue: any SerialQueue, _ environment: any RuntimeEnvironment, group: GroupID,
-        options: EngineOptions, pulse: LivenessCounters, report: @escaping @Sendable (StorageReport) -> Void
+        options: EngineOptions, pulse: LivenessCounters, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.log = log
         self.serialQueue = serialQueue

@@ -18,12 +18,12 @@ final class StorageWatch: Job {
     private let group: GroupID
     private let newest = Mutex<SnapshotID?>(nil)
     private let serialQueue: any SerialQueue
-    private let report: @Sendable (StorageReport) -> Void
+    private let report: @Sendable (Mail) -> Void
     private let isUnderWay = Atomic(false)
 
     init(
         _ storage: any LogStorage, _ environment: any RuntimeEnvironment, group: GroupID,
-        report: @escaping @Sendable (StorageReport) -> Void
+        report: @escaping @Sendable (Mail) -> Void
     ) {
         place = storage.place
         marked = storage as? MarkedStorage
@@ -44,11 +44,11 @@ final class StorageWatch: Job {
     func run() {
         do {
             try place?.check()
-            if let bytes = place?.logRoom() { report(.logRoom(bytes)) }
+            if let bytes = place?.logRoom() { report(.input(.logRoomMeasured(bytes))) }
             try marked?.refresh()
             checkSnapshot()
         } catch {
-            report(.failed(error))
+            report(.failure(.storage(error)))
         }
         isUnderWay.store(false, ordering: .releasing)
     }
@@ -59,7 +59,7 @@ final class StorageWatch: Job {
         do {
             _ = try snapshots?.open(id, of: group)
         } catch let error as StorageError where error.code == .missing || error.code == .damaged {
-            report(.snapshotDamaged(id, error))
+            report(.input(.snapshotDamaged(id, "\(error)")))
         } catch {
             // The process may have no free descriptor, which says nothing about the file.
         }

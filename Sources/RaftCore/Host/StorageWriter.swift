@@ -26,7 +26,7 @@ final class StorageWriter: Job {
     private let options: EngineOptions
     private let pulse: LivenessCounters
     private let clock: @Sendable () -> Instant
-    private let report: @Sendable (StorageReport) -> Void
+    private let report: @Sendable (Mail) -> Void
     private let queue = Mutex(Queue())
     /// The state of writes. Only `run` changes it, and it never runs twice at the same time.
     private let sequence = Mutex(WriteSequence())
@@ -36,7 +36,7 @@ final class StorageWriter: Job {
     init(
         storage: any LogStorage, serialQueue: any SerialQueue, group: GroupID, options: EngineOptions,
         pulse: LivenessCounters = LivenessCounters(), clock: @escaping @Sendable () -> Instant,
-        report: @escaping @Sendable (StorageReport) -> Void
+        report: @escaping @Sendable (Mail) -> Void
     ) {
         self.storage = storage
         self.serialQueue = serialQueue
@@ -107,11 +107,13 @@ final class StorageWriter: Job {
                     }
                     let persisted = outcome?.persisted ?? work.ids
                     if !persisted.isEmpty { report(.persisted(persisted)) }
-                    if let outcome, !outcome.refused.isEmpty { report(.refused(outcome.refused, outcome.reason)) }
+                    if let outcome, !outcome.refused.isEmpty {
+                        report(.input(.writesRefused(outcome.refused, outcome.reason)))
+                    }
                 } catch {
                     // The first failure is final: nothing after it counts (rule D2).
                     queue.withLock { $0.hasFailed = true }
-                    report(.failed(error))
+                    report(.failure(.storage(error)))
                     continue
                 }
             }
@@ -120,11 +122,12 @@ final class StorageWriter: Job {
         }
     }
 
-    private func perform(probe bytes: Int) {
+    /// Checks at once whether the disk has room for `bytes` of entries, and reports the answer.
+    func perform(probe bytes: Int) {
         do {
-            report(.probed(hasRoom: try storage.hasRoom(forEntries: bytes)))
+            report(.input(.diskProbed(hasRoom: try storage.hasRoom(forEntries: bytes))))
         } catch {
-            report(.failed(error))
+            report(.failure(.storage(error)))
         }
     }
 
@@ -144,25 +147,12 @@ final class StorageWriter: Job {
     private func perform(_ read: Read) {
         do {
             let batch = try storage.entries(of: group, in: read.range, maxBytes: options.maximumRequestBytes)
-            report(.read(batch, for: read.peer, stream: read.stream))
+            report(.input(.entriesRead(batch, for: read.peer, stream: read.stream)))
         } catch let error as StorageError where error.code == .missing {
             // A truncation may have overtaken the read.
-            report(.read(.empty, for: read.peer, stream: read.stream))
+            report(.input(.entriesRead(.empty, for: read.peer, stream: read.stream)))
         } catch {
-            report(.failed(error))
+            report(.failure(.storage(error)))
         }
     }
-}
-
-enum StorageReport: Sendable {
-    case persisted([WriteID])
-    /// The disk has no room for these writes. The text gives the reason.
-    case refused([WriteID], String)
-    case probed(hasRoom: Bool)
-    /// The number of bytes that the log may take on the disk.
-    case logRoom(UInt64)
-    /// The body of this snapshot is missing or was cut.
-    case snapshotDamaged(SnapshotID, any Error)
-    case read(EntryBatch, for: NodeID, stream: UInt32)
-    case failed(any Error)
 }

@@ -8,10 +8,7 @@ struct Observers {
     var latencies = LatencyTracker()
     var slowness = SlownessWatch()
     var tally = DriverTally()
-    /// Subscribers to the status.
-    var subscribers: [UInt64: AsyncStream<RaftStatus>.Continuation] = [:]
-    var publishedMetrics: RaftStatus?
-    var watchers = Watchers()
+    var subscribers = Subscribers()
     /// The replication modes of the peers when they were last traced.
     var tracedModes: [Progress.Mode] = []
     var tracedMarks: Driver.TracedMarks?

@@ -1,5 +1,4 @@
 import RaftMembership
-import RaftTracing
 
 /// The session part of a proposal. Only the driver knows the leader's time, so it creates the entry.
 package enum SessionRequest: Hashable, Sendable {
@@ -21,19 +20,5 @@ package enum SessionRequest: Hashable, Sendable {
                 .session, extensions: EntryExtensions(leaderTime: time).encode(),
                 payload: SessionCommand.close(session).encode())
         }
-    }
-}
-
-// Handles changes of sessions that the log has made.
-extension Driver {
-    func sessionOpened(_ session: SessionID) {
-        tracer.debug(
-            .sessionOpened, "client session \(session) is open", fields: [.index(session.index.rawValue)])
-    }
-
-    func sessionsExpired(_ count: Int, at index: LogIndex) {
-        tracer.info(
-            .sessionExpired, "\(count) client sessions expired at entry \(index)",
-            fields: [.count(count), .index(index.rawValue)])
     }
 }

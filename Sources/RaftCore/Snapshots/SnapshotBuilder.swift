@@ -10,12 +10,12 @@ final class SnapshotBuilder: Sendable {
     private let group: GroupID
     private let serialQueue: any SerialQueue
     private let pulse: LivenessCounters
-    private let report: @Sendable (SnapshotReport) -> Void
+    private let report: @Sendable (Mail) -> Void
     private let isCancelled = Atomic(false)
 
     init(
         store: any SnapshotStore, group: GroupID, serialQueue: any SerialQueue, pulse: LivenessCounters,
-        report: @escaping @Sendable (SnapshotReport) -> Void
+        report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.group = group
@@ -32,42 +32,39 @@ final class SnapshotBuilder: Sendable {
         // After a start, a machine that stores its applied index itself may be ahead of the known commit index (rule
         // C5). If its state were saved with another index, a node that restores it would apply entries twice, or never.
         guard view.applied == snapshot.last.index else {
-            report(
-                .taken(
-                    order,
-                    .failed(
-                        "the machine is at entry \(view.applied), and the snapshot was ordered for entry "
-                            + "\(snapshot.last): ask again")))
-            return
+            let positions = "is at entry \(view.applied), and the snapshot was ordered for entry \(snapshot.last)"
+            return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): ask again"))))
         }
-        serialQueue.schedule(
-            ClosureJob { [self] in
-                do {
-                    let writer = try store.create(for: group)
-                    do {
-                        let whole = try SnapshotBody.write(
-                            view.machine, record: view.sessions.encode(), as: snapshot, to: writer,
-                            isCancelled: { self.isCancelled.load(ordering: .relaxed) })
-                        report(.taken(order, .taken(whole)))
-                    } catch {
-                        writer.discard()
-                        throw error
-                    }
-                } catch {
-                    report(.taken(order, .failed("the snapshot at \(snapshot.last) could not be written: \(error)")))
-                }
-            })
+        write(order, snapshot) { [self] writer in
+            try SnapshotBody.write(
+                view.machine, record: view.sessions.encode(), as: snapshot, to: writer,
+                isCancelled: { self.isCancelled.load(ordering: .relaxed) })
+        }
     }
 
     /// Writes the snapshot of a witness: a file without state. Any thread may call this.
     func takePosition(_ order: UInt64, _ snapshot: Snapshot) {
+        write(order, snapshot) { writer in
+            try writer.finish(as: snapshot)
+            return snapshot
+        }
+    }
+
+    /// - Parameter body: Writes the body, and returns the snapshot with its size and checksum.
+    private func write(
+        _ order: UInt64, _ snapshot: Snapshot, body: @escaping @Sendable (any SnapshotWriter) throws -> Snapshot
+    ) {
         serialQueue.schedule(
             ClosureJob { [self] in
+                var writer: (any SnapshotWriter)?
                 do {
-                    try store.create(for: group).finish(as: snapshot)
-                    report(.taken(order, .taken(snapshot)))
+                    let created = try store.create(for: group)
+                    writer = created
+                    report(.input(.snapshotTaken(order, .taken(try body(created)))))
                 } catch {
-                    report(.taken(order, .failed("the snapshot at \(snapshot.last) could not be written: \(error)")))
+                    writer?.discard()
+                    let reason = "the snapshot at \(snapshot.last) could not be written: \(error)"
+                    report(.input(.snapshotTaken(order, .failed(reason))))
                 }
             })
     }
@@ -81,9 +78,9 @@ final class SnapshotBuilder: Sendable {
                         if isCancelled.load(ordering: .relaxed) { throw CancellationError() }
                     }
                 } catch {
-                    if !(error is CancellationError) { report(.damaged(snapshot.id, error)) }
+                    if !(error is CancellationError) { report(.input(.snapshotDamaged(snapshot.id, "\(error)"))) }
                 }
-                report(.verified(end))
+                report(.input(end))
             })
     }
 
@@ -101,9 +98,10 @@ final class SnapshotBuilder: Sendable {
                     try SnapshotBody.readState(snapshot, from: reader, isCancelled: isCancelled) {
                         try restoration.restore($0, from: $1)
                     }
-                    report(.restored(restoration))
+                    report(.apply(.restored(restoration) { [self] in release($0) }))
                 } catch {
-                    report(isIntact(snapshot, reader) ? .unreadable(snapshot, error) : .notRestored(snapshot, error))
+                    guard isIntact(snapshot, reader) else { return report(.failure(.notRestored(snapshot, error))) }
+                    report(.apply(.unreadable(snapshot, "\(error)")))
                 }
             })
     }
@@ -121,5 +119,5 @@ final class SnapshotBuilder: Sendable {
 
     /// Releases a machine that is not needed any more. For a large state this takes time, so it runs on the builder's
     /// queue.
-    func release(_ restoration: Restoration) { serialQueue.schedule(ClosureJob { restoration.release() }) }
+    private func release(_ restoration: Restoration) { serialQueue.schedule(ClosureJob { restoration.release() }) }
 }

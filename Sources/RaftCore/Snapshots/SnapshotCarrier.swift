@@ -1,23 +1,6 @@
 import RaftMembership
 import Synchronization
 
-/// The result of an operation on snapshots.
-enum SnapshotReport: Sendable {
-    case taken(UInt64, SnapshotResult)
-    case read([UInt8], offset: UInt64, peer: NodeID, stream: UInt32)
-    /// The body of the snapshot is missing, damaged or unreadable.
-    case damaged(SnapshotID, any Error)
-    /// The newest snapshot was verified for this call. If it is damaged, that was reported before.
-    case verified(Input)
-    case received(SnapshotID, written: UInt64, isWhole: Bool)
-    case notReceived(SnapshotID, any Error)
-    case restored(Restoration)
-    /// The snapshot is damaged, or storage failed.
-    case notRestored(Snapshot, any Error)
-    /// The snapshot is intact, and the machine cannot read it.
-    case unreadable(Snapshot, any Error)
-}
-
 /// The worker that transfers snapshots piece by piece, on a queue that may block. It reads them for peers, and writes
 /// those that arrive from the leader. The engine limits the pending pieces: by its own window on a leader, and by the
 /// leader's window on a follower.
@@ -62,13 +45,13 @@ final class SnapshotCarrier: Job {
     private let store: any SnapshotStore
     private let group: GroupID
     private let serialQueue: any SerialQueue
-    private let report: @Sendable (SnapshotReport) -> Void
+    private let report: @Sendable (Mail) -> Void
     private let queue = WorkQueue<Order>()
     private let state = Mutex(State())
 
     init(
         store: any SnapshotStore, group: GroupID, serialQueue: any SerialQueue,
-        report: @escaping @Sendable (SnapshotReport) -> Void
+        report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.group = group
@@ -95,9 +78,9 @@ final class SnapshotCarrier: Job {
         case .read(let snapshot, let offset, let count, let peer, let stream):
             do {
                 let bytes = try read(snapshot, at: offset, count: count, &state)
-                report(.read(bytes, offset: offset, peer: peer, stream: stream))
+                report(.input(.snapshotRead(bytes, offset: offset, for: peer, stream: stream)))
             } catch {
-                report(.damaged(snapshot.id, error))
+                report(.input(.snapshotDamaged(snapshot.id, "\(error)")))
             }
         case .receive(let snapshot, let offset, let bytes):
             do {
@@ -105,7 +88,7 @@ final class SnapshotCarrier: Job {
             } catch {
                 state.writer?.writer.discard()
                 state.writer = nil
-                report(.notReceived(snapshot.id, error))
+                report(.input(.snapshotNotReceived(snapshot.id, "snapshot \(snapshot.id) was not received: \(error)")))
             }
         case .drop:
             state.writer?.writer.discard()
@@ -167,7 +150,7 @@ final class SnapshotCarrier: Job {
             }
         }
         guard writer.size >= snapshot.size else {
-            report(.received(snapshot.id, written: writer.size, isWhole: false))
+            report(.input(.snapshotReceived(snapshot.id, written: writer.size, isWhole: false)))
             return
         }
         // Make the complete snapshot durable, and verify it (rule S2).
@@ -175,6 +158,6 @@ final class SnapshotCarrier: Job {
         try writer.finish(as: snapshot)
         state.writer = nil
         if checksum != snapshot.checksum { try snapshot.verify(try store.open(snapshot.id, of: group)) }
-        report(.received(snapshot.id, written: snapshot.size, isWhole: true))
+        report(.input(.snapshotReceived(snapshot.id, written: snapshot.size, isWhole: true)))
     }
 }

@@ -10,7 +10,7 @@ final class SnapshotWork: @unchecked Sendable {
     private let group: GroupID
     private let environment: any RuntimeEnvironment
     private let pulse: LivenessCounters
-    private let report: @Sendable (SnapshotReport) -> Void
+    private let report: @Sendable (Mail) -> Void
     /// The queues that were created. They stop with the node.
     private let serialQueues = Mutex<[any SerialQueue]>([])
     /// Snapshots that the carrier keeps open for peers.
@@ -26,7 +26,7 @@ final class SnapshotWork: @unchecked Sendable {
 
     init(
         storage: any LogStorage, group: GroupID, environment: any RuntimeEnvironment, pulse: LivenessCounters,
-        report: @escaping @Sendable (SnapshotReport) -> Void
+        report: @escaping @Sendable (Mail) -> Void
     ) {
         self.storage = storage
         self.group = group

@@ -91,15 +91,15 @@ private final class Outcome: Sendable {
 
     private let state = Mutex(State())
 
-    func take(_ report: ApplyReport) {
+    func take(_ report: Mail) {
         switch report {
-        case .applied, .unproven, .sessionOpened, .sessionsExpired: break
-        case .missing(let index):
+        case .entryMissing(let index):
             state.withLock { $0.failure = StorageError(.damaged, "log entry \(index) is missing") }
-        case .halted(let halt):
+        case .input(.machineHalted(let halt)):
             let message = "the machine cannot apply entry \(halt.index): \(halt.reason)"
             state.withLock { $0.failure = StorageError(.io, message) }
-        case .failed(let reason, _): state.withLock { $0.failure = StorageError(.io, reason) }
+        case .failure(let failure): state.withLock { $0.failure = StorageError(.io, failure.reason) }
+        default: break
         }
     }
 

@@ -28,9 +28,9 @@ struct ApplierTests {
             storage: storage, group: .first,
             report: { report in
                 switch report {
-                case .applied(let index): reports.append(.success(index))
-                case .halted(let halt): reports.append(.failure(RaftError(.halted, "\(halt.index)")))
-                case .failed(let reason, _): reports.append(.failure(RaftError(.failed, reason)))
+                case .input(.applied(let index)): reports.append(.success(index))
+                case .input(.machineHalted(let halt)): reports.append(.failure(RaftError(.halted, "\(halt.index)")))
+                case .failure(let failure): reports.append(.failure(RaftError(.failed, failure.reason)))
                 default: break
                 }
             })

@@ -54,10 +54,9 @@ final class DriverBench {
                     storage: storage,
                     group: .first, options: EngineOptions(), gate: driver.readGate, pulse: driver.pulse,
                     tally: driver.proposalTally, forwarded: driver.calls.forwarding.calls,
-                    report: driver.machineReport)
+                    tracer: tracer, report: { [mailbox = driver.mailbox] in mailbox.post($0) })
             },
             onFailure: { failures.append(.failure($0)) })
-        driver.awaitStart()
         driver.begin()
         settle()
     }
@@ -133,13 +132,13 @@ final class DriverBench {
             let proposal = CallbackProposal<Int>(payload: [command], isRemote: !mayForward) { [proposals] result in
                 proposals.append(result.map { $0.output })
             }
-            driver.wake(driver.mailbox.post(proposal: proposal))
+            driver.mailbox.post(proposal: proposal)
         }
     }
 
     func read(_ kind: ReadKind = .linearizable, mayAskLeader: Bool = false) {
         let read = CallbackRead<ListMachine>(kind, mayAskLeader: mayAskLeader) { [reads] in reads.append($0) }
-        driver.wake(driver.mailbox.post(read: read))
+        driver.mailbox.post(read: read)
     }
 
     /// Shuts the driver down. Returns whether it reported the end.

@@ -36,7 +36,7 @@ struct DriverSpanTests {
 
     private func propose(_ number: UInt64) {
         let proposal = CallbackProposal<Int>(payload: [1], trace: trace(number)) { _ in }
-        bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
+        bench.driver.mailbox.post(proposal: proposal)
     }
 
     @Test("If entries replace others, the spans of the replaced ones end (L2)")

@@ -106,11 +106,8 @@ struct DriverTests {
         let bench = try DriverBench(options: options)
         bench.lead()
         bench.propose(1, 2)
-        let full = CallbackProposal<Int>(payload: [3]) { _ in }
-        guard case .full = bench.driver.mailbox.post(proposal: full) else {
-            Issue.record("the inbox has no limit")
-            return
-        }
+        bench.propose(3)
+        #expect(bench.proposals.errors.map(\.code) == [.overloaded])
         bench.settle()
         #expect(bench.proposals.values == [1, 2])
     }
@@ -242,10 +239,7 @@ struct DriverTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown, .rejected])
         #expect(bench.reads.results.count == 2)
         #expect(bench.storage.isClosed)
-        guard case .closed = bench.driver.mailbox.post(.alarm) else {
-            Issue.record("a stopped driver accepts calls")
-            return
-        }
+        #expect(!bench.driver.mailbox.post(.alarm))
         bench.ring()
         bench.settle()
     }
@@ -258,7 +252,7 @@ struct DriverTests {
         let proposal = CallbackProposal<Int>(payload: [1], version: 2) { [proposals = bench.proposals] in
             proposals.append($0.map(\.output))
         }
-        bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
+        bench.driver.mailbox.post(proposal: proposal)
         bench.settle()
         let error = try #require(bench.proposals.errors.first)
         #expect(error.code == .notSupported && error.outcome == .rejected && bench.engine.log.last == last)
@@ -286,7 +280,7 @@ struct DriverTests {
         let empty = CallbackProposal<Int>(payload: []) { [proposals = bench.proposals] in
             proposals.append($0.map(\.output))
         }
-        bench.driver.wake(bench.driver.mailbox.post(proposal: empty))
+        bench.driver.mailbox.post(proposal: empty)
         bench.propose(2)
         bench.settle()
         #expect(bench.proposals.values == [1])
@@ -390,14 +384,14 @@ struct DriverTests {
         let bench = try DriverBench()
         bench.lead()
         let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self)
-        bench.driver.post(.subscribe(continuation, 1))
+        bench.driver.post(.subscribe(.status(continuation), id: 1))
         bench.settle()
         let seen = DriverBench.Outcomes<Bool>()
         let proposal = CallbackProposal<Int>(payload: [1]) { _ in seen.append(.success(true)) }
-        bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
+        bench.driver.mailbox.post(proposal: proposal)
         bench.settle()
         #expect(seen.values.count == 1)
-        bench.driver.post(.unsubscribe(1))
+        bench.driver.post(.unsubscribe(id: 1))
         bench.settle()
         continuation.finish()
         var all: [RaftStatus] = []

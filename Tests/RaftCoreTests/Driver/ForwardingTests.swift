@@ -217,7 +217,7 @@ struct ForwardingTests {
             let proposal = CallbackProposal<Int>(payload: Array(repeating: 7, count: size)) {
                 [outcomes = bench.proposals] result in outcomes.append(result.map { $0.output })
             }
-            bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
+            bench.driver.mailbox.post(proposal: proposal)
         }
         bench.settle()
         #expect(bench.forwarded().map(\.serials) == [[1]])

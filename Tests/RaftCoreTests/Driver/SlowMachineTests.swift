@@ -30,7 +30,7 @@ struct SlowMachineTests {
         let applier = MachineApplier(
             machine: Slow(environment: environment), applied: 0, serialQueue: environment.driver, isInline: true,
             storage: CountingStorage(), group: .first, clock: { environment.now().rawValue },
-            report: { if case .applied(let index) = $0 { reports.append(.success(index)) } })
+            report: { if case .input(.applied(let index)) = $0 { reports.append(.success(index)) } })
         var builder = EntryBatchBuilder(firstIndex: 1)
         for command in 1...100 as ClosedRange<UInt8> {
             builder.append(.command, term: 1, payload: try Slow.encoded(command))

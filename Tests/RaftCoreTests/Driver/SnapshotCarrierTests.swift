@@ -63,12 +63,12 @@ struct SnapshotCarrierTests {
             snapshot.checksum = bytes.withUnsafeBytes { SnapshotBody.checksum(0, $0) }
             self.snapshot = snapshot
             let reports = reports
-            carrier = SnapshotCarrier(store: store, group: .first, serialQueue: serialQueue) { report in
+            carrier = SnapshotCarrier(store: store, group: .first, serialQueue: serialQueue) { [snapshot] report in
                 let line: String
                 switch report {
-                case .read(let bytes, let offset, _, _): line = "\(offset): \(bytes.count)"
-                case .damaged(_, let error):
-                    line = (error as? StorageError)?.code == .damaged ? "damaged" : "unreadable"
+                case .input(.snapshotRead(let bytes?, let offset, _, _)): line = "\(offset): \(bytes.count)"
+                case .input(.snapshotDamaged(_, let reason)):
+                    line = reason == "\(snapshot.damaged)" ? "damaged" : "unreadable"
                 default: line = "?"
                 }
                 reports.list.withLock { $0.append(line) }

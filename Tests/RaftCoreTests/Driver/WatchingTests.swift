@@ -9,7 +9,7 @@ struct WatchingTests {
     private func leadership(_ bench: DriverBench, _ id: UInt64 = 1) -> AsyncStream<RaftLeadership> {
         let (stream, continuation) = AsyncStream.makeStream(
             of: RaftLeadership.self, bufferingPolicy: .bufferingNewest(1))
-        bench.driver.post(.watch(.leadership(continuation), id))
+        bench.driver.post(.subscribe(.leadership(continuation), id: id))
         bench.settle()
         return stream
     }
@@ -36,13 +36,13 @@ struct WatchingTests {
     @Test("A driver without readers keeps no events")
     func noReaders() throws {
         let bench = try DriverBench()
-        #expect(bench.driver.observers.watchers.isEmpty)
+        #expect(bench.driver.observers.subscribers.isEmpty)
         let streams = (leadership(bench, 1), leadership(bench, 2))
-        #expect(!bench.driver.observers.watchers.isEmpty)
+        #expect(!bench.driver.observers.subscribers.isEmpty)
         for id in 1...2 as ClosedRange<UInt64> {
-            bench.driver.post(.unsubscribe(id))
+            bench.driver.post(.unsubscribe(id: id))
             bench.settle()
-            #expect(bench.driver.observers.watchers.isEmpty == (id == 2))
+            #expect(bench.driver.observers.subscribers.isEmpty == (id == 2))
         }
         withExtendedLifetime(streams) {}
     }
@@ -53,10 +53,10 @@ struct WatchingTests {
         let (stream, continuation) = AsyncStream.makeStream(of: RaftLeadership.self)
         bench.driver.post(.stop {})
         // The driver handles this in the same turn, after the shutdown.
-        bench.driver.post(.watch(.leadership(continuation), 1))
+        bench.driver.post(.subscribe(.leadership(continuation), id: 1))
         bench.settle()
         var count = 0
         for await _ in stream { count += 1 }
-        #expect(count <= 1 && bench.driver.observers.watchers.isEmpty)
+        #expect(count <= 1 && bench.driver.observers.subscribers.isEmpty)
     }
 }

@@ -107,7 +107,7 @@
             let proposal = CallbackProposal<Int>(payload: [1], version: 2) { [proposals = bench.proposals] in
                 proposals.append($0.map(\.output))
             }
-            bench.driver.wake(bench.driver.mailbox.post(proposal: proposal))
+            bench.driver.mailbox.post(proposal: proposal)
             bench.settle()
             return bench.proposals.errors.map(\.code) == [.notSupported]
         }

@@ -169,7 +169,7 @@ struct DurableMachineTests {
         second.apply()
         let view = try second.view()
         #expect(view.applied == disk.state.applied && view.applied > 3)
-        let reports = Mutex<[SnapshotReport]>([])
+        let reports = Mutex<[Mail]>([])
         let store = try #require(MemoryStorage().snapshots)
         let builder = SnapshotBuilder(
             store: store, group: .first, serialQueue: InlineQueue(), pulse: LivenessCounters()
@@ -185,7 +185,7 @@ struct DurableMachineTests {
                     configuration: LoggedMembership(id: id, membership: TestEngine.three)), from: view)
         }
         let results = reports.withLock { $0 }.map { report in
-            if case .taken(_, .taken) = report { true } else { false }
+            if case .input(.snapshotTaken(_, .taken)) = report { true } else { false }
         }
         #expect(results == [false, true])
     }

@@ -37,8 +37,8 @@ final class SessionBench<Machine: StateMachine> {
             crashes: crashes,
             report: { report in
                 switch report {
-                case .halted(let halt): lost.append(.success("\(halt.index): \(halt.reason)"))
-                case .failed(let reason, _): lost.append(.success(reason))
+                case .input(.machineHalted(let halt)): lost.append(.success("\(halt.index): \(halt.reason)"))
+                case .failure(let failure): lost.append(.success(failure.reason))
                 default: break
                 }
             })

@@ -7,6 +7,59 @@ private final class Overdue: Sendable {
 }
 
 extension Raft {
+    // MARK: Status and metrics
+
+    /// The present state of the node.
+    public func status() async -> RaftStatus {
+        await withCheckedContinuation { continuation in status { continuation.resume(returning: $0) } }
+    }
+
+    /// Callback variant of ``status()``. The callback runs on the driver's queue and must not block.
+    package func status(completion: @escaping @Sendable (RaftStatus) -> Void) {
+        if !driver.mailbox.post(.status(completion)) { completion(driver.finalStatistics.status) }
+    }
+
+    /// The state of the node, now and after every change.
+    ///
+    /// A slow reader gets the latest state and misses some before. The stream ends with the node.
+    public var statusUpdates: AsyncStream<RaftStatus> {
+        let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self, bufferingPolicy: .bufferingNewest(1))
+        subscribe(continuation) { .status($0) }
+        return stream
+    }
+
+    /// The leader, now and after every change.
+    ///
+    /// A slow reader gets the latest state and misses some before. The stream ends with the node.
+    ///
+    /// ```swift
+    /// for await leadership in raft.leadership { print("term \(leadership.term): \(leadership.role)") }
+    /// ```
+    public var leadership: AsyncStream<RaftLeadership> {
+        let (stream, continuation) = AsyncStream.makeStream(
+            of: RaftLeadership.self, bufferingPolicy: .bufferingNewest(1))
+        subscribe(continuation) { .leadership($0) }
+        return stream
+    }
+
+    private func subscribe<State>(
+        _ continuation: AsyncStream<State>.Continuation, as subscriber: (AsyncStream<State>.Continuation) -> Subscriber
+    ) {
+        let id = driver.mailbox.makeID()
+        continuation.onTermination = { [driver] _ in driver.post(.unsubscribe(id: id)) }
+        driver.post(.subscribe(subscriber(continuation), id: id))
+    }
+
+    /// The counts and measurements of the node since its start. After its end, the last values.
+    public func metrics() async -> RaftMetrics {
+        await withCheckedContinuation { continuation in metrics { continuation.resume(returning: $0) } }
+    }
+
+    /// Callback variant of ``metrics()``. The callback runs on the driver's queue and must not block.
+    package func metrics(completion: @escaping @Sendable (RaftMetrics) -> Void) {
+        if !driver.mailbox.post(.metrics(completion)) { completion(driver.finalStatistics) }
+    }
+
     // MARK: Waiting
 
     /// Returns the first state of this node in which `condition` holds: the present one, or a later one.
@@ -22,7 +75,7 @@ extension Raft {
         -> RaftStatus
     {
         let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self, bufferingPolicy: .bufferingNewest(1))
-        subscribe(continuation)
+        subscribe(continuation) { .status($0) }
         let serialQueue = driver.environment.driverQueue
         let isOverdue = Overdue()
         let alarm = ClosureJob {
@@ -64,7 +117,7 @@ extension Raft {
     /// - Throws: as `wait(for:atMost:)`.
     @discardableResult
     public func waitForLeader(atMost timeout: Duration? = nil) async throws(RaftError) -> NodeID {
-        guard let leader = try await wait(for: .leader, atMost: timeout).leader else { throw Self.stopped }
+        guard let leader = try await wait(for: .leader, atMost: timeout).leader else { throw .shutDown }
         return leader.id
     }
 
@@ -72,15 +125,15 @@ extension Raft {
     ///
     /// - Throws: `RaftError` of code `cancelled`, `removed`, or `stopped` when the node ends first.
     public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
-        let id = driver.environment.random()
+        let id = driver.mailbox.makeID()
         return try await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 waitForApplied(after: index, as: id) { continuation.resume(returning: $0) }
                 // If the task was already cancelled, its handler has already run.
-                if Task.isCancelled { driver.post(.unsubscribe(id)) }
+                if Task.isCancelled { driver.post(.unsubscribe(id: id)) }
             }
         } onCancel: {
-            driver.post(.unsubscribe(id))
+            driver.post(.unsubscribe(id: id))
         }.get()
     }
 
@@ -89,14 +142,14 @@ extension Raft {
     package func waitForApplied(
         after index: LogIndex, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
     ) -> @Sendable () -> Void {
-        let id = driver.environment.random()
+        let id = driver.mailbox.makeID()
         waitForApplied(after: index, as: id, completion)
-        return { [driver] in driver.post(.unsubscribe(id)) }
+        return { [driver] in driver.post(.unsubscribe(id: id)) }
     }
 
     private func waitForApplied(
         after index: LogIndex, as id: UInt64, _ completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
     ) {
-        post(.watch(.applied(after: index, completion), id)) { completion(.failure($0)) }
+        driver.post(.subscribe(.applied(after: index, completion), id: id))
     }
 }

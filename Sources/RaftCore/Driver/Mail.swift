@@ -1,0 +1,68 @@
+import RaftMembership
+import RaftTracing
+
+/// Input for the driver other than messages, proposals and reads. Large and rare cases are boxed.
+enum Mail: Sendable {
+    /// Input for the engine, from a worker, the transport or a call.
+    case input(Input)
+    /// One commit has made these writes durable. The engine gets `Input.persisted` for each.
+    case persisted([WriteID])
+    indirect case failure(NodeFailure)
+    indirect case peer(PeerNews)
+    indirect case call(CallID, AdminCall)
+    /// A call has failed before it reached the engine, for this reason.
+    indirect case callFailed(CallID, String)
+    /// A request for the applier, from the worker that restores snapshots.
+    indirect case apply(ApplyRequest)
+    /// The applier needs this entry, which is not in the log any more.
+    case entryMissing(LogIndex)
+    /// This read could not run. Either the lease has ended, so that a quorum must confirm the read (rule R4), or the
+    /// state machine has halted.
+    case unproven(MachineRead)
+    case status(@Sendable (RaftStatus) -> Void)
+    case metrics(@Sendable (RaftMetrics) -> Void)
+    indirect case subscribe(Subscriber, id: UInt64)
+    case unsubscribe(id: UInt64)
+    case alarm
+    /// Asks each part of the node to report that it is alive.
+    case beat
+    /// Stops the node. The closure runs when storage is closed.
+    case stop(@Sendable () -> Void)
+
+    /// Ends the call in this mail, if there is one, because the node has stopped.
+    func refuse() {
+        switch self {
+        case .call(_, let call): call.completion(.failure(.shuttingDown))
+        case .unproven(let read): read.fail(.shuttingDown)
+        case .subscribe(let subscriber, _): subscriber.finish()
+        case .stop(let completion): completion()
+        default: break
+        }
+    }
+}
+
+/// The reason why a node cannot continue.
+struct NodeFailure: Error {
+    let reason: String
+    /// The event that reports the failure.
+    let event: EventKind
+    let code: RaftError.Code
+
+    init(_ reason: String, as event: EventKind, code: RaftError.Code = .failed) {
+        self.reason = reason
+        self.event = event
+        self.code = code
+    }
+
+    static func storage(_ error: any Error) -> Self { Self("storage failed: \(error)", as: .storageFailed) }
+
+    static func notRestored(_ snapshot: Snapshot, _ error: any Error) -> Self {
+        Self("snapshot \(snapshot.id) could not be restored: \(error)", as: .storageFailed)
+    }
+}
+
+extension RaftError {
+    static let shuttingDown = RaftError(.stopped, "the node is shutting down")
+    static let shutDown = RaftError(.stopped, "the node was shut down")
+    static let tooManyCalls = RaftError(.overloaded, "the node has too many calls waiting: try again later")
+}

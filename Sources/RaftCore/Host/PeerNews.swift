@@ -1,0 +1,20 @@
+import RaftMembership
+
+/// A report about other nodes or their addresses that is not input for the engine.
+enum PeerNews: Sendable {
+    /// A member has connected to this node.
+    case connected(NodeID, clientAddresses: [String])
+    case disconnected(NodeID)
+    /// A member has answered the greeting of this node. It accepts this node if it has no objection.
+    case greeted(by: NodeID, objection: String?)
+    /// The transport has reached a member at this address; nil if none of its addresses leads to it.
+    case dialled(NodeID, at: String?)
+    /// The member addresses in this node's settings.
+    case configured([NodeID: [String]])
+    /// The time has come to check the recorded addresses.
+    case addressCheck
+    /// The check has found a member at this address.
+    case found(NodeID, at: String)
+    /// The change that records addresses has ended.
+    case addressesRecorded
+}
