@@ -30,7 +30,7 @@ extension RaftEngine {
 
     /// Returns whether a message has a term that its sender cannot have reached. One wrong number could use up all
     /// terms.
-    mutating func leaps(_ message: Message, from sender: Member) -> Bool {
+    private mutating func leaps(_ message: Message, from sender: Member) -> Bool {
         guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.longestLeap else {
             return false
         }

@@ -4,42 +4,11 @@ import RaftMembership
 // and voters change by joint consensus. Each step is appended when the one before is committed.
 extension RaftEngine {
     mutating func change(_ id: CallID, _ request: ChangeRequest) {
-        guard role == .leader else {
-            effects.append(.callEnded(id, .rejected(rejection)))
-            return
-        }
-        // A change that only waits for learners is replaced by a new one, so that a slow learner does not block other
-        // changes (rule P7).
-        let isOpen = change.map { $0.goal == nil } ?? false
-        // A new leader does not know yet which configurations are committed. The change waits until it does (rule M1).
-        let isUncommitted = !configurations.isSettled && commitIndex >= termStart
-        if isOpen || isUncommitted || membership.isJoint {
-            effects.append(
-                .callEnded(id, .failed("another change of membership is under way: try again when it is done")))
-            return
-        }
-        if let handover {
-            effects.append(.callEnded(id, .rejected(.transferring(handover.target))))
-            return
-        }
-        if let refusal = request.refusal(inEffect: effective.id) {
-            effects.append(.callEnded(id, .failed(refusal)))
-            return
-        }
+        if let outcome = refusal(of: request) { return effects.append(.callEnded(id, outcome)) }
         let unanswered = Membership.newMembers(in: request.changes).filter { newcomer in
             !request.known.contains { $0.id == newcomer.id }
         }
         let asked = unanswered.map { FormationMember(id: $0.id, addresses: $0.addresses) }
-        // Refuse an impossible change at once. For this check, a new member that has not reported its incarnation
-        // counts as a new incarnation.
-        do {
-            _ = try membership.goal(of: request.changes) { id in
-                request.known.first { $0.id == id }?.incarnation ?? Incarnation(maximumWireValue - 1)
-            }
-        } catch {
-            effects.append(.callEnded(id, .failed(error.description)))
-            return
-        }
         failChange("another change came while this one waited for learners to catch up")
         leadership.change = PendingChange(
             id: id, request: request, nonce: times.random.next(), unanswered: asked, answers: request.known)
@@ -51,6 +20,31 @@ extension RaftEngine {
         times.newMembers = now + max(1_000_000_000, options.electionTimeout.upperBound)
         lookAtChangeAgain()
         advanceMembership()
+    }
+
+    /// Returns the outcome of a change that cannot begin; nil if it can.
+    private func refusal(of request: ChangeRequest) -> CallOutcome? {
+        guard role == .leader else { return .rejected(rejection) }
+        // A change that only waits for learners is replaced by a new one, so that a slow learner does not block other
+        // changes (rule P7).
+        let isOpen = change.map { $0.goal == nil } ?? false
+        // A new leader does not know yet which configurations are committed. The change waits until it does (rule M1).
+        let isUncommitted = !configurations.isSettled && commitIndex >= termStart
+        if isOpen || isUncommitted || membership.isJoint {
+            return .failed("another change of membership is under way: try again when it is done")
+        }
+        if let handover { return .rejected(.transferring(handover.target)) }
+        if let refusal = request.refusal(inEffect: effective.id) { return .failed(refusal) }
+        // Refuse an impossible change at once. For this check, a new member that has not reported its incarnation
+        // counts as a new incarnation.
+        do {
+            _ = try membership.goal(of: request.changes) { id in
+                request.known.first { $0.id == id }?.incarnation ?? Incarnation(maximumWireValue - 1)
+            }
+        } catch {
+            return .failed(error.description)
+        }
+        return nil
     }
 
     private mutating func lookAtChangeAgain() {

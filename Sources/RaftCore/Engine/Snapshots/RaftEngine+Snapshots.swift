@@ -103,30 +103,20 @@ extension RaftEngine {
                 SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts, write: write))
             return
         }
-        guard applySubmitted > .zero, !membership.isEmpty else {
-            effects.append(.callEnded(id, .failed("there is nothing to take a snapshot of yet")))
-            return
-        }
-        guard knowsOwnCopy else {
-            effects.append(
-                .callEnded(
-                    id,
-                    .failed(
-                        "this node does not know yet whether it is a full member or a witness: "
-                            + "try again later")))
-            return
-        }
-        guard !snapshots.isImpossible else {
-            effects.append(.callEnded(id, .failed("this machine or its storage takes no snapshots")))
-            return
-        }
-        if let halt {
-            effects.append(.callEnded(id, .failed(Self.noSnapshot(since: halt))))
-            return
-        }
+        if let obstacle = obstacleToSnapshot { return effects.append(.callEnded(id, .failed(obstacle))) }
         snapshots.calls.append(SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts))
         // A snapshot that is already being taken may cover less than the caller wants. The next one then follows it.
         takeSnapshot()
+    }
+
+    /// The reason why a call for a snapshot fails at once; nil if there is none.
+    private var obstacleToSnapshot: String? {
+        if applySubmitted == .zero || membership.isEmpty { return "there is nothing to take a snapshot of yet" }
+        if !knowsOwnCopy {
+            return "this node does not know yet whether it is a full member or a witness: try again later"
+        }
+        if snapshots.isImpossible { return "this machine or its storage takes no snapshots" }
+        return halt.map(Self.noSnapshot)
     }
 
     mutating func snapshotTaken(_ order: UInt64, _ result: SnapshotResult) {
@@ -204,13 +194,9 @@ extension RaftEngine {
     mutating func resumeSnapshotCalls() {
         guard !snapshots.calls.isEmpty, snapshots.taking == nil, snapshots.installing == nil else { return }
         if let newest = snapshots.newest, !snapshots.isDamaged {
-            func isCovered(_ call: SnapshotState.Call) -> Bool {
-                call.write == nil && call.through <= newest.last.index
+            endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) {
+                $0.write == nil && $0.through <= newest.last.index
             }
-            for call in snapshots.calls where isCovered(call) {
-                effects.append(.callEnded(call.id, .snapshotTaken(newest, purged: log.base.index)))
-            }
-            snapshots.calls.removeAll(where: isCovered)
         }
         if snapshots.calls.contains(where: { $0.write == nil }) { takeSnapshot() }
     }
@@ -219,17 +205,14 @@ extension RaftEngine {
     mutating func endSnapshotCalls(of write: WriteID) {
         if snapshots.naming == write { snapshots.naming = nil }
         guard !snapshots.calls.isEmpty, let newest = snapshots.newest else { return }
-        for call in snapshots.calls where call.write == write {
-            effects.append(.callEnded(call.id, .snapshotTaken(newest, purged: log.base.index)))
-        }
-        snapshots.calls.removeAll { $0.write == write }
+        endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.write == write }
     }
 
-    mutating func failSnapshotCalls(_ reason: String) {
-        for call in snapshots.calls where call.write == nil {
-            effects.append(.callEnded(call.id, .failed(reason)))
-        }
-        snapshots.calls.removeAll { $0.write == nil }
+    mutating func failSnapshotCalls(_ reason: String) { endSnapshotCalls(.failed(reason)) { $0.write == nil } }
+
+    private mutating func endSnapshotCalls(_ outcome: CallOutcome, where isEnded: (SnapshotState.Call) -> Bool) {
+        for call in snapshots.calls where isEnded(call) { effects.append(.callEnded(call.id, outcome)) }
+        snapshots.calls.removeAll(where: isEnded)
     }
 
     // MARK: A damaged snapshot
