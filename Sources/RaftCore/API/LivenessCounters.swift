@@ -31,11 +31,11 @@ package final class LivenessCounters: Sendable {
 
 extension Raft {
     /// The steps that the node's parts have counted.
-    package var liveness: LivenessCounters { driver.pulse }
+    package var liveness: LivenessCounters { host.pulse }
 
     /// Asks the driver, the storage thread and the machine's thread to count in `liveness` when they reach this
     /// request.
     ///
     /// Never blocks. May be called from any thread.
-    package func ping() { driver.post(.beat) }
+    package func ping() { host.mailbox.post(.beat) }
 }

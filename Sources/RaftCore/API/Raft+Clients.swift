@@ -11,8 +11,8 @@ extension Raft {
     package func openSession(
         trace: TraceContext? = nil, completion: @escaping @Sendable (Result<OpenedSession, RaftError>) -> Void
     ) {
-        let request = SessionRequest.open(nonce: driver.environment.random())
-        driver.mailbox.post(
+        let request = SessionRequest.open(nonce: host.environment.random())
+        host.mailbox.post(
             proposal: CallbackProposal<OpenedSession>(payload: [], session: request, trace: trace, isRemote: true) {
                 completion($0.map(\.output))
             })
@@ -23,7 +23,7 @@ extension Raft {
         _ session: SessionID, trace: TraceContext? = nil,
         completion: @escaping @Sendable (Result<Void, RaftError>) -> Void
     ) {
-        driver.mailbox.post(
+        host.mailbox.post(
             proposal: CallbackProposal<OpenedSession>(
                 payload: [], session: .close(session), trace: trace, isRemote: true
             ) {
@@ -43,7 +43,7 @@ extension Raft {
             if let call, !call.isPossible {
                 throw RaftError(.sessionExpired, "no session has command \(call.serial) after \(call.lowestUnanswered)")
             }
-            driver.mailbox.post(
+            host.mailbox.post(
                 proposal: CallbackProposal(
                     payload: payload, version: try check(payload), session: call.map { .call($0) }, trace: trace,
                     isRemote: isRemote || call != nil, completion: completion))
@@ -69,7 +69,7 @@ extension Raft where Machine == AnyStateMachine {
         _ guarantee: ReadGuarantee, trace: TraceContext?,
         completion: @escaping @Sendable (Result<AnyStateMachine, RaftError>) -> Void
     ) {
-        driver.mailbox.post(read: ClientRead(guarantee.kind, trace: trace, completion: completion))
+        host.mailbox.post(read: ClientRead(guarantee.kind, trace: trace, completion: completion))
     }
 }
 

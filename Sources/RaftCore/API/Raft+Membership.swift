@@ -23,7 +23,7 @@ extension Raft {
     public func change(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil
     ) async throws(RaftError) -> LoggedMembership {
-        let trace = driver.tracer.currentTrace
+        let trace = tracer.currentTrace
         return try await withCheckedContinuation { continuation in
             change(changes, ifMembershipIs: expected, trace: trace) { continuation.resume(returning: $0) }
         }.get()
@@ -39,7 +39,7 @@ extension Raft {
         completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
     ) -> @Sendable () -> Void {
         let id = driver.submit(.change(ChangeRequest(changes, expected: expected), trace: trace, completion))
-        return { [driver] in driver.post(.input(.callGivenUp(id))) }
+        return { [host] in host.mailbox.post(.input(.callGivenUp(id))) }
     }
 
     // MARK: Leadership
@@ -70,7 +70,7 @@ extension Raft {
     ///
     /// Call it before the ``transferLeadership(to:)`` that precedes ``shutdown()``. Leadership can then return to this
     /// node after its restart, if it has the highest priority. The call cannot be undone.
-    public func announceShutdown() { driver.post(.input(.shutdownAnnounced)) }
+    public func announceShutdown() { host.mailbox.post(.input(.shutdownAnnounced)) }
 
     /// Ends this node's leadership: transfers it to the best voter, or gives it up if none takes over in time.
     ///

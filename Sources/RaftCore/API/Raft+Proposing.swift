@@ -28,7 +28,7 @@ extension Raft: Replicated {
     private func propose(_ command: Machine.Command, fence: Term?) async throws(RaftError) -> Machine.Output {
         let (payload, version) = try encode(command)
         // Most calls have no span, and skip the extra function.
-        guard driver.tracer.hasSpans else { return try await propose(payload, version: version, fence: fence) }
+        guard tracer.hasSpans else { return try await propose(payload, version: version, fence: fence) }
         return try await traced(.propose) { trace throws(RaftError) in
             try await propose(payload, version: version, fence: fence, trace: trace)
         }
@@ -40,14 +40,14 @@ extension Raft: Replicated {
         do {
             #if DEBUG
                 return try await withCheckedThrowingContinuation {
-                    driver.mailbox.post(
+                    host.mailbox.post(
                         proposal: TaskProposal(
                             payload: payload, version: version, fence: fence, trace: trace,
                             continuation: $0))
                 }
             #else
                 return try await withUnsafeThrowingContinuation {
-                    driver.mailbox.post(
+                    host.mailbox.post(
                         proposal: TaskProposal(
                             payload: payload, version: version, fence: fence, trace: trace,
                             continuation: $0))
@@ -103,7 +103,7 @@ extension Raft: Replicated {
                     proposals.append(
                         GroupedProposal(payload: payload, version: version, fence: fence, trace: trace, group: group))
                 }
-                driver.mailbox.post(proposals: proposals)
+                host.mailbox.post(proposals: proposals)
             }
             var outcomes: [Result<Machine.Output, RaftError>] = []
             outcomes.reserveCapacity(proposals.count)
@@ -123,7 +123,7 @@ extension Raft: Replicated {
     }
 
     private func checkSize(of payload: [UInt8]) throws(RaftError) {
-        let limit = driver.options.maximumCommandBytes
+        let limit = maximumCommandBytes
         guard payload.count <= limit else {
             throw RaftError(.tooLarge, "a command of \(payload.count) bytes exceeds the limit of \(limit)")
         }

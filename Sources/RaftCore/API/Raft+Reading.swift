@@ -49,7 +49,7 @@ extension Raft {
         _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil,
         completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
     ) {
-        driver.mailbox.post(
+        host.mailbox.post(
             read: CallbackRead(guarantee.kind, trace: trace, mayAskLeader: true, completion: completion))
     }
 
@@ -58,6 +58,6 @@ extension Raft {
         _ guarantee: ReadGuarantee,
         proven completion: @escaping @Sendable (Result<Machine, RaftError>, ReadProof?) -> Void
     ) {
-        driver.mailbox.post(read: CallbackRead(guarantee.kind, mayAskLeader: true, proven: completion))
+        host.mailbox.post(read: CallbackRead(guarantee.kind, mayAskLeader: true, proven: completion))
     }
 }

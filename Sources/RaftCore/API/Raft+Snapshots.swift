@@ -47,7 +47,7 @@ extension Raft {
     ///
     /// - Throws: `StorageError`: `missing` when the node does not have it, or not any more.
     package func openBody(of snapshot: SnapshotID) throws -> any SnapshotReader {
-        guard let store = driver.storage.snapshots else {
+        guard let store = host.storage.snapshots else {
             throw StorageError(.missing, "this storage keeps no snapshots")
         }
         return try store.open(snapshot, of: .first)
@@ -55,13 +55,13 @@ extension Raft {
 
     /// Reports that the body of a snapshot cannot be read, so that the node replaces it (rule D3).
     package func reportDamage(of snapshot: SnapshotID, _ error: any Error) {
-        driver.post(.input(.snapshotDamaged(snapshot, "\(error)")))
+        host.mailbox.post(.input(.snapshotDamaged(snapshot, "\(error)")))
     }
 
     /// Creates a queue on which snapshot bodies are read for clients.
-    package func makeSnapshotQueue() -> any SerialQueue { driver.environment.makeQueue(for: .snapshot) }
+    package func makeSnapshotQueue() -> any SerialQueue { host.environment.makeQueue(for: .snapshot) }
 
     /// The driver's queue, and the time on its clock.
-    package var timedQueue: any TimedQueue { driver.environment.driverQueue }
-    package var now: Instant { driver.environment.now() }
+    package var timedQueue: any TimedQueue { host.environment.driverQueue }
+    package var now: Instant { host.environment.now() }
 }

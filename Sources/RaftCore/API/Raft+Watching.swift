@@ -16,7 +16,7 @@ extension Raft {
 
     /// Callback variant of ``status()``. The callback runs on the driver's queue and must not block.
     package func status(completion: @escaping @Sendable (RaftStatus) -> Void) {
-        if !driver.mailbox.post(.status(completion)) { completion(driver.finalStatistics.status) }
+        if !host.mailbox.post(.status(completion)), let last = driver.observer.finalMetrics { completion(last.status) }
     }
 
     /// The state of the node, now and after every change.
@@ -45,9 +45,9 @@ extension Raft {
     private func subscribe<State>(
         _ continuation: AsyncStream<State>.Continuation, as subscriber: (AsyncStream<State>.Continuation) -> Subscriber
     ) {
-        let id = driver.mailbox.makeID()
-        continuation.onTermination = { [driver] _ in driver.post(.unsubscribe(id: id)) }
-        driver.post(.subscribe(subscriber(continuation), id: id))
+        let id = host.mailbox.makeID()
+        continuation.onTermination = { [host] _ in host.mailbox.post(.unsubscribe(id: id)) }
+        host.mailbox.post(.subscribe(subscriber(continuation), id: id))
     }
 
     /// The counts and measurements of the node since its start. After its end, the last values.
@@ -57,7 +57,7 @@ extension Raft {
 
     /// Callback variant of ``metrics()``. The callback runs on the driver's queue and must not block.
     package func metrics(completion: @escaping @Sendable (RaftMetrics) -> Void) {
-        if !driver.mailbox.post(.metrics(completion)) { completion(driver.finalStatistics) }
+        if !host.mailbox.post(.metrics(completion)), let last = driver.observer.finalMetrics { completion(last) }
     }
 
     // MARK: Waiting
@@ -76,13 +76,13 @@ extension Raft {
     {
         let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self, bufferingPolicy: .bufferingNewest(1))
         subscribe(continuation) { .status($0) }
-        let serialQueue = driver.environment.driverQueue
+        let serialQueue = host.environment.driverQueue
         let isOverdue = Overdue()
         let alarm = ClosureJob {
             isOverdue.flag.store(true, ordering: .relaxed)
             continuation.finish()
         }
-        if let timeout { serialQueue.schedule(alarm, at: driver.environment.now() + timeout.nanoseconds) }
+        if let timeout { serialQueue.schedule(alarm, at: host.environment.now() + timeout.nanoseconds) }
         defer {
             continuation.finish()
             if timeout != nil { serialQueue.schedule(alarm, at: .distantFuture) }
@@ -125,15 +125,15 @@ extension Raft {
     ///
     /// - Throws: `RaftError` of code `cancelled`, `removed`, or `stopped` when the node ends first.
     public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
-        let id = driver.mailbox.makeID()
+        let id = host.mailbox.makeID()
         return try await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 waitForApplied(after: index, as: id) { continuation.resume(returning: $0) }
                 // If the task was already cancelled, its handler has already run.
-                if Task.isCancelled { driver.post(.unsubscribe(id: id)) }
+                if Task.isCancelled { host.mailbox.post(.unsubscribe(id: id)) }
             }
         } onCancel: {
-            driver.post(.unsubscribe(id: id))
+            host.mailbox.post(.unsubscribe(id: id))
         }.get()
     }
 
@@ -142,14 +142,14 @@ extension Raft {
     package func waitForApplied(
         after index: LogIndex, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
     ) -> @Sendable () -> Void {
-        let id = driver.mailbox.makeID()
+        let id = host.mailbox.makeID()
         waitForApplied(after: index, as: id, completion)
-        return { [driver] in driver.post(.unsubscribe(id: id)) }
+        return { [host] in host.mailbox.post(.unsubscribe(id: id)) }
     }
 
     private func waitForApplied(
         after index: LogIndex, as id: UInt64, _ completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
     ) {
-        driver.post(.subscribe(.applied(after: index, completion), id: id))
+        host.mailbox.post(.subscribe(.applied(after: index, completion), id: id))
     }
 }

@@ -16,14 +16,14 @@ import Synchronization
 /// takes commands and reads. Only the leader changes the membership.
 public final class Raft<Machine: StateMachine>: Sendable {
     package let driver: Driver
+    package let host: NodeHost
+    let tracer: RaftTracer
+    let maximumCommandBytes: Int
     /// The versions of the machine that this program knows.
     let release: MachineRelease
     /// Whether the machine passes everything on to another one, and its commands are bytes.
     let isWrapper: Bool
-    private let transport: any Transport
     private let termination: Termination
-    private let machineQueue: (any SerialQueue)?
-    private let storageQueue: any SerialQueue
     private let isShuttingDown = Atomic<Bool>(false)
     /// The end of the first call of ``shutdown()``.
     private let shutdownEnd = Termination()
@@ -36,33 +36,20 @@ public final class Raft<Machine: StateMachine>: Sendable {
         let termination = Termination()
         let release = MachineRelease(of: machine)
         let recovered = opened.recovered
-        let machineQueue: (any SerialQueue)? = machine.isInline ? nil : environment.makeQueue(for: .machine)
-        driver = Driver(
-            engine: RaftEngine(
-                options: startup.options, group: .first, hardState: opened.hardState, recovered: recovered,
-                versions: release.versions, seed: environment.random()),
-            environment: environment, transport: transport, storage: opened.storage, storageQueue: storageQueue,
-            clusterName: startup.clusterName, clientAddresses: startup.options.clientAddresses,
-            tracer: startup.tracer, pulse: startup.liveness,
-            makeApplier: { driver in
-                MachineApplier(
-                    machine: machine,
-                    applied: recovered.snapshot == nil ? recovered.terms.base.index : .zero,
-                    serialQueue: machineQueue ?? environment.driverQueue, isInline: machineQueue == nil,
-                    storage: opened.storage, group: .first, options: startup.options, gate: driver.readGate,
-                    gauge: driver.sessionGauge, pulse: startup.liveness, tally: driver.proposalTally,
-                    forwarded: driver.calls.forwarding.calls, crashes: opened.crashes,
-                    logEnd: driver.engine.isVoter ? recovered.damage?.lastIndex ?? recovered.terms.last.index : nil,
-                    clock: { environment.now().rawValue },
-                    tracer: startup.tracer, report: { [mailbox = driver.mailbox] in mailbox.post($0) })
-            },
-            onFailure: { termination.end($0) })
+        let engine = RaftEngine(
+            options: startup.options, group: .first, hardState: opened.hardState, recovered: recovered,
+            versions: release.versions, seed: environment.random())
+        host = NodeHost(
+            startup, engine, storage: opened.storage, storageQueue: storageQueue, transport: transport,
+            environment: environment)
+        driver = Driver(machine, engine, on: host, crashes: opened.crashes, tracer: startup.tracer) {
+            termination.end($0)
+        }
+        tracer = startup.tracer
+        maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release
         isWrapper = machine is any MachineWrapper
-        self.transport = transport
         self.termination = termination
-        self.machineQueue = machineQueue
-        self.storageQueue = storageQueue
         startup.tracer.info(
             .storageRecovered,
             "start \(opened.hardState.startCounter) in term \(opened.hardState.term), "
@@ -73,7 +60,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Starts taking part in the cluster. Call this once the transport listens.
     package func begin() {
         driver.begin()
-        driver.tracer.notice(.nodeStarted, "node \(driver.node) of cluster \(driver.clusterName) runs")
+        tracer.notice(.nodeStarted, "node \(host.node) of cluster \(host.clusterName) runs")
     }
 
     /// Starts a node: opens its storage, listens for other members, and takes part in the cluster that it belongs to.
@@ -122,10 +109,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
                 machine, startup, opened: opened, transport: transport, environment: environment,
                 storageQueue: storageQueue)
             do {
-                try await transport.start(identity: raft.driver.identity, receiver: raft.driver)
+                try await transport.start(identity: raft.driver.identity, receiver: raft.host)
             } catch {
-                raft.machineQueue?.stop()
-                raft.driver.storage.watch?.stop()
+                raft.driver.stopQueues()
                 await NodeStartup.close(opened.storage, on: storageQueue)
                 throw error
             }
@@ -151,15 +137,15 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// - Throws: `RaftError` of code `formation`, with one line that names the node that prevents it.
     @discardableResult
     public func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID {
-        let id = CallID(rawValue: driver.mailbox.makeID())
+        let id = CallID(rawValue: host.mailbox.makeID())
         return try await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 driver.submit(.bootstrap(members.mapValues { [$0] }) { continuation.resume(returning: $0) }, as: id)
                 // The handler of a task that was cancelled before has run already.
-                if Task.isCancelled { driver.post(.input(.callGivenUp(id))) }
+                if Task.isCancelled { host.mailbox.post(.input(.callGivenUp(id))) }
             }
         } onCancel: {
-            driver.post(.input(.callGivenUp(id)))
+            host.mailbox.post(.input(.callGivenUp(id)))
         }.get()
     }
 
@@ -174,7 +160,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Names more addresses at which this node looks for members that it cannot reach at their recorded addresses. The
     /// leader records the ones that work.
     package func setMemberAddresses(_ addresses: [NodeID: [String]]) {
-        driver.post(.peer(.configured(addresses)))
+        host.mailbox.post(.peer(.configured(addresses)))
     }
 
     // MARK: The end
@@ -191,21 +177,47 @@ public final class Raft<Machine: StateMachine>: Sendable {
             return
         }
         defer { shutdownEnd.end(nil) }
-        driver.tracer.notice(.nodeStopping, "node \(driver.node) stops")
+        tracer.notice(.nodeStopping, "node \(host.node) stops")
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let once = Once { continuation.resume() }
-            driver.environment.driverQueue.schedule(
-                ClosureJob { once.call() }, at: driver.environment.now() + 5_000_000_000)
-            driver.post(.stop { once.call() })
+            host.environment.driverQueue.schedule(
+                ClosureJob { once.call() }, at: host.environment.now() + 5_000_000_000)
+            driver.requestStop { once.call() }
         }
-        await transport.shutdown()
-        machineQueue?.stop()
-        storageQueue.stop()
-        driver.storage.watch?.stop()
-        driver.snapshotWork.stop()
-        driver.tracer.notice(.nodeStopped, "node \(driver.node) has stopped")
-        driver.tracer.flush()
+        await host.transport.shutdown()
+        driver.stopQueues()
+        host.storage.serialQueue.stop()
+        tracer.notice(.nodeStopped, "node \(host.node) has stopped")
+        tracer.flush()
         // Last, because the process may exit as soon as `waitUntilStopped` returns.
         termination.end(nil)
+    }
+
+    // MARK: Tracing
+
+    /// Runs a call of a task within a span, which continues the task's trace.
+    ///
+    /// - Parameters:
+    ///   - failure: Returns the reason if the value means a failure, else nil.
+    ///   - body: Receives the context of the span; nil if nothing is recorded.
+    func traced<Value>(
+        _ name: SpanName, failure: (Value) -> String? = { _ in nil },
+        body: (TraceContext?) async throws(RaftError) -> Value
+    ) async throws(RaftError) -> Value {
+        guard tracer.hasSpans, let span = tracer.startSpan(name, in: tracer.currentTrace) else {
+            return try await body(nil)
+        }
+        do {
+            let value = try await body(span.context)
+            if let failure = failure(value) {
+                tracer.fail(span, because: failure, [.outcome("failed")])
+            } else {
+                tracer.end(span, [.outcome("done")])
+            }
+            return value
+        } catch {
+            tracer.fail(span, because: "\(error)", [.outcome("\(error.outcome)")])
+            throw error
+        }
     }
 }

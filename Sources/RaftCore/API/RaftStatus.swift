@@ -237,3 +237,33 @@ public struct RaftLeadership: Hashable, Sendable {
     /// The role of the node itself.
     public var role: RaftRole
 }
+
+extension RaftStatus: CustomStringConvertible {
+    /// A one-line summary: `node 1 is follower in term 3, leader 2, commit 10, applied 9, last 12, voters 1, 2 (7@2)`.
+    /// A full disk, a halted machine and the reason why the node has stopped follow at the end.
+    public var description: String {
+        let leader = leader.map { "leader \($0.id)" } ?? "no leader"
+        let members = membership.isEmpty ? "no members yet" : "\(membership.summary) (\(membershipID))"
+        let open = membership.isEmpty || isMembershipCommitted ? "" : ", not committed"
+        var text =
+            "node \(node) is \(role.rawValue) in term \(term), \(leader), commit \(commitIndex), "
+            + "applied \(appliedIndex), last \(lastIndex), \(members)\(open)"
+        if isDiskFull { text += ", disk full" }
+        if let halt { text += ", machine halted before entry \(halt.index)" }
+        if let failure { text += ", stopped: \(failure)" }
+        return text
+    }
+}
+
+extension Membership {
+    /// A text such as `voters 1, 2, 3 (before: 1, 2), learners 4, machine version 2`.
+    var summary: String {
+        func list(_ ids: [NodeID]) -> String { ids.map(\.description).joined(separator: ", ") }
+        let learners = members.map(\.member.id).filter { !isVoter($0) }
+        var text = "voters \(list(voters))"
+        if let outgoing = outgoingVoters { text += " (before: \(list(outgoing)))" }
+        if !learners.isEmpty { text += ", learners \(list(learners))" }
+        if machineVersion > 1 { text += ", machine version \(machineVersion)" }
+        return text
+    }
+}

@@ -124,4 +124,24 @@ extension MachineApplier {
         state.proposalClass = ObjectIdentifier(type(of: proposal))
         return true
     }
+
+    // MARK: Versions
+
+    /// Carries out what the configuration at `position` changes: the version in use, and the members with sessions.
+    /// The log decides the version, so it is the same on every node (rule C10).
+    /// - Throws: `FailedCommand` if this release does not know the version.
+    private func configure(_ position: Int, of batch: EntryBatch) throws {
+        guard let payload = batch.withPayload(at: position, { try? MembershipCodec.decode($0) }) else { return }
+        try useVersion(of: payload.membership)
+        state.cluster = payload.cluster
+        state.sessions.members.end(except: payload.membership)
+        state.record = nil
+    }
+
+    /// Uses the version of this configuration from now on.
+    /// - Throws: `FailedCommand` if this release does not know the version. The machine then halts (rule C11).
+    func useVersion(of membership: Membership) throws(FailedCommand) {
+        if let obstacle = release.obstacle(to: membership) { throw FailedCommand(reason: obstacle, proposal: nil) }
+        state.version = membership.machineVersion
+    }
 }

@@ -26,8 +26,6 @@ enum ApplyRequest: Sendable {
 
 /// The interface between driver and applier, independent of the machine's type.
 protocol Applier: Job {
-    /// Whether the applier runs on the driver's queue.
-    var isInline: Bool { get }
     /// The number of waiting requests. The driver limits it.
     var queuedCount: Int { get }
     /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.

@@ -1,15 +1,207 @@
 import RaftMembership
 
-/// Calls that wait for an outcome. Each ends exactly once (rules W1, R3), and each kind is bounded.
-struct PendingCalls {
-    /// Proposals whose entries are in the log and not passed to the machine yet.
-    var proposals = WaiterQueue()
+/// The calls that wait for an outcome. This object admits them, and ends those that the state machine does not answer.
+///
+/// Each call ends exactly once (rules W1, R3), and each kind is bounded. Only the driver's queue uses this object.
+final class PendingCalls {
+    private let applyQueue: ApplyQueue
+    private let observer: Observer
+    private let errors: CallErrors
+    private let tally: ProposalTally
+    /// The maximum number of proposals, and of reads.
+    private let limit: Int
     /// Proposals that go to another member, because this node does not lead.
-    var forwarding = Forwarding()
-    /// Reads that wait for confirmation by a quorum or by the leader, by number.
-    var reads: [UInt64: MachineRead] = [:]
-    /// The number of the last read.
-    var lastRead: UInt64 = 0
+    @exclusivity(unchecked) var forwarder: Forwarder
+    /// Reads that wait for confirmation by a quorum or by the leader.
+    @exclusivity(unchecked) private var reads: [ReadID: MachineRead] = [:]
+    @exclusivity(unchecked) private var lastRead = ReadID(rawValue: 0)
     /// All other calls, in the order of their arrival.
-    var administration: [(id: CallID, call: AdminCall)] = []
+    @exclusivity(unchecked) private var administration: [(id: CallID, call: AdminCall)] = []
+    @exclusivity(unchecked) private var clock = LogClock()
+    /// The error for new calls; nil while the node runs.
+    @exclusivity(unchecked) private var refusal: RaftError?
+    /// Whether the state machine still answers reads of any age. It does so after a failure, until the shutdown.
+    @exclusivity(unchecked) private var hasState = true
+
+    init(_ options: EngineOptions, on host: NodeHost, _ applyQueue: ApplyQueue, observer: Observer) {
+        self.applyQueue = applyQueue
+        self.observer = observer
+        errors = CallErrors(host: host, observer: observer)
+        tally = host.mailbox.tally
+        limit = options.inboxCalls
+        forwarder = Forwarder(applyQueue.forwarded, errors: errors, observer: observer, tally: tally)
+    }
+
+    var load: NodeLoad {
+        NodeLoad(
+            proposals: applyQueue.waiters.count + forwarder.count, reads: reads.count, machine: applyQueue.count,
+            bootstraps: administration.count { $0.call.code == .formation }, sessions: applyQueue.sessions.count)
+    }
+
+    // MARK: Proposals
+
+    /// Gives the proposals of a turn to the engine as one batch, or forwards them if another node leads. Those that the
+    /// engine has appended wait for the state machine.
+    func propose(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
+        if let refusal { return fail(proposals[...], refusal) }
+        if proposals.contains(where: { $0.isSpecial || $0.version > 1 }) { prepare(&proposals, engine, at: now) }
+        let room = max(0, limit - applyQueue.waiters.count - applyQueue.backlog(&engine))
+        if proposals.count > room {
+            fail(proposals.dropFirst(room), .tooManyCalls)
+            proposals.removeLast(proposals.count - room)
+        }
+        if engine.forwardsCommands {
+            forwarder.add(proposals.lazy.filter(\.isForwardable), engine, at: now)
+            proposals.removeAll(where: \.isForwardable)
+        }
+        guard !proposals.isEmpty else { return }
+        let first = engine.log.last.index.next
+        let (count, rejection) = engine.propose(proposals, at: now)
+        if count > 0 {
+            let appended = proposals.prefix(count)
+            applyQueue.waiters.append(appended, from: first, term: engine.term)
+            observer.appended(appended, from: first, term: engine.term, at: now)
+        }
+        if let rejection { fail(proposals.dropFirst(count), errors.error(for: rejection, engine, at: now)) }
+    }
+
+    /// Rejects the proposals that need another term or a later version (rule C9), and adds the leader's time to those
+    /// of sessions.
+    private func prepare(_ proposals: inout [Proposal], _ engine: RaftEngine, at now: Instant) {
+        let time = clock.time(at: now, in: engine.term, applied: applyQueue.sessions.time)
+        proposals.removeAll { proposal in
+            if let term = proposal.fence, term != engine.term {
+                tally.fail(proposal, .termChanged(from: term, to: engine.term))
+                return true
+            }
+            // The engine refuses proposals without a cluster.
+            if proposal.version > 1, !engine.membership.isEmpty, proposal.version > engine.settledVersion {
+                tally.fail(proposal, errors.error(forVersion: proposal.version, engine))
+                return true
+            }
+            proposal.sessionEntry = proposal.session?.draft(
+                payload: proposal.payload, at: time, engine.options.sessions)
+            return false
+        }
+    }
+
+    /// Ends the proposals whose entries come after `index`. Their outcome is unknown (rule W2).
+    func abandon(after index: LogIndex, _ engine: RaftEngine) {
+        let lost = applyQueue.waiters.take(after: index)
+        observer.abandoned(lost.count, after: index)
+        for waiter in lost { tally.fail(waiter.proposal, errors.abandoned(engine)) }
+    }
+
+    private func fail(_ proposals: ArraySlice<Proposal>, _ error: RaftError) {
+        for proposal in proposals { tally.fail(proposal, error) }
+    }
+
+    // MARK: Reads
+
+    /// Admits a read.
+    /// - Returns: The input that asks the engine to confirm it; nil if it needs no confirmation or has failed.
+    func admit(_ read: MachineRead, as kind: ReadKind, _ engine: inout RaftEngine, at now: Instant) -> Input? {
+        if let refusal, kind != .anyAge || !hasState {
+            fail(read, refusal)
+        } else if engine.halt != nil {
+            fail(read, errors.error(for: .halted, engine, at: now))
+        } else if reads.count + applyQueue.count >= limit {
+            fail(read, .tooManyCalls)
+        } else if kind == .anyAge, !engine.isWitness {
+            applyQueue.submit(.read(read, .round), &engine)
+        } else {
+            lastRead.rawValue += 1
+            reads[lastRead] = read
+            observer.readWaits(lastRead, trace: read.trace, at: now)
+            return .readRequested(lastRead, kind)
+        }
+        return nil
+    }
+
+    /// Passes a confirmed read to the state machine.
+    func confirmRead(_ id: ReadID, by proof: ReadProof, _ engine: inout RaftEngine, at now: Instant) {
+        observer.readConfirmed(id, at: now)
+        if let read = reads.removeValue(forKey: id) { applyQueue.submit(.read(read, proof), &engine) }
+    }
+
+    /// Handles a read that the engine has rejected.
+    /// - Returns: The input that asks the leader instead; nil if the read has failed.
+    func rejectRead(_ id: ReadID, because why: Rejection, _ engine: inout RaftEngine, at now: Instant) -> Input? {
+        guard let read = reads[id] else { return nil }
+        if case .notLeader = why, read.mayAskLeader {
+            // Another node leads, so ask it for its commit index. A limit of age stays in force (rule R7).
+            if case .stale = read.kind { return .readRequested(id, read.kind) }
+            return .readRequested(id, .follower)
+        }
+        reads[id] = nil
+        fail(read, errors.error(for: why, engine, at: now), id: id)
+        return nil
+    }
+
+    private func fail(_ read: MachineRead, _ error: RaftError, id: ReadID? = nil) {
+        observer.readFailed(id, error)
+        read.fail(error)
+    }
+
+    // MARK: Other calls
+
+    /// Admits a call, or ends it and returns false.
+    func admit(_ call: AdminCall, as id: CallID) -> Bool {
+        guard refusal == nil, administration.count(where: { $0.call.code == call.code }) < 64 else {
+            call.completion(.failure(refusal ?? .tooManyCalls))
+            return false
+        }
+        administration.append((id, call))
+        observer.callBegan(id, trace: call.trace)
+        return true
+    }
+
+    func end(_ id: CallID, with outcome: CallOutcome, _ engine: RaftEngine, at now: Instant) {
+        guard let position = administration.firstIndex(where: { $0.id == id }) else { return }
+        let call = administration.remove(at: position).call
+        let error: RaftError? =
+            switch outcome {
+            case .failed(let reason): RaftError(call.code, reason)
+            case .rejected(let why): errors.error(for: why, engine, at: now)
+            case .unknown(let reason): RaftError(.unknown, reason)
+            case .formed, .changed, .transferred, .snapshotTaken: nil
+            }
+        observer.callEnded(id, error)
+        call.completion(error.map { .failure($0) } ?? .success(outcome))
+    }
+
+    // MARK: The end
+
+    /// Ends all calls and refuses new ones, because the node has failed. Other nodes may still commit its entries.
+    func close(after failure: NodeFailure) {
+        close(
+            unknown: RaftError(.unknown, "the node stopped before the command was committed: \(failure.reason)"),
+            rejected: RaftError(.stopped, "this node stopped after an error: \(failure.reason)"))
+    }
+
+    /// Ends all calls and refuses new ones, because the node shuts down.
+    func closeForShutdown() {
+        hasState = false
+        close(
+            unknown: RaftError(.unknown, "the node was shut down before the command was committed"),
+            rejected: .shuttingDown)
+    }
+
+    private func close(unknown: RaftError, rejected: RaftError) {
+        refusal = refusal ?? rejected
+        for waiter in applyQueue.waiters.take(after: .zero) { tally.fail(waiter.proposal, unknown) }
+        forwarder.failAll(sent: unknown, unsent: rejected)
+        for (_, read) in reads.sorted(by: { $0.key.rawValue < $1.key.rawValue }) { fail(read, rejected) }
+        reads = [:]
+        for (_, call) in administration { call.completion(.failure(call.outlivesNode ? unknown : rejected)) }
+        administration = []
+    }
+}
+
+extension RaftError {
+    /// Returns the error for a proposal that may only be appended in an earlier term.
+    static func termChanged(from required: Term, to term: Term) -> RaftError {
+        RaftError(
+            .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
+    }
 }

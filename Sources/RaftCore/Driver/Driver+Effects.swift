@@ -1,99 +1,88 @@
 import RaftMembership
 import RaftTracing
 
-// Carries out the engine's effects, in the order in which the engine produced them.
+// Passes each piece of mail, and each effect of the engine, to the part that owns it.
 extension Driver {
-    /// Carries out one effect of the engine.
-    func carryOut(_ order: Effect) {
-        switch order {
-        case .probeDisk(let bytes): probeDisk(bytes)
+    /// Handles all input except messages of peers, proposals and reads.
+    func take(_ mail: Mail) {
+        do throws(NodeFailure) {
+            switch mail {
+            case .input(let input):
+                observer.willTake(input, at: now)
+                step(input)
+            case .persisted(let ids):
+                observer.written(since: engine.times.writes.first?.submitted, at: now)
+                for id in ids { step(.persisted(id)) }
+            case .failure(let failure): throw failure
+            case .peer(let news): if let input = try host.take(news, engine, at: now) { step(input) }
+            case .call(let id, let call): if calls.admit(call, as: id) { begin(call.input(id)) }
+            case .callFailed(let id, let reason): calls.end(id, with: .failed(reason), engine, at: now)
+            case .apply(let request): applyQueue.submit(request, &engine)
+            case .entryMissing(let index): try snapshots.expectCover(of: index, engine)
+            case .unproven(let read):
+                if let input = calls.admit(read, as: .linearizable, &engine, at: now) { step(input) }
+            case .status(let completion): completion(status(at: now))
+            case .metrics(let completion): completion(metrics(at: now))
+            case .subscribe(let subscriber, let id):
+                if phase == .stopped { subscriber.finish() } else { observer.subscribe(subscriber, id: id) }
+            case .unsubscribe(let id): observer.unsubscribe(id: id)
+            case .alarm: alarmRang()
+            case .beat:
+                host.pulse.turned()
+                host.storage.beat()
+                applyQueue.submit(.beat, &engine)
+            case .stop(let completion): stop(completion)
+            }
+        } catch {
+            fail(error)
+        }
+    }
+
+    /// Gives the input of a call to the engine, unless a part must check something first.
+    private func begin(_ input: Input) {
+        switch input {
+        case .bootstrapRequested(_, let members) where host.addresses.configured.isEmpty:
+            host.use(Dictionary(members.map { ($0.id, $0.addresses) }) { first, _ in first }, engine, at: now)
+        case .changeRequested(let id, let request):
+            if host.addresses.testAddresses(of: request, for: id, engine) { return }
+        case .snapshotRequested: if snapshots.verifyNewest(engine, before: input) { return }
+        default: break
+        }
+        step(input)
+    }
+
+    /// Carries out one effect of the engine, other than `apply`.
+    func carryOut(_ effect: Effect) {
+        observer.willCarryOut(effect, &engine)
+        switch effect {
+        case .probeDisk(let bytes): host.storage.probe(bytes: bytes)
         case .readEntries(let first, let last, let peer, let stream):
             guard first <= last else { return }
             flushStorage()
-            storage.writer.read(first..<last.next, for: peer, stream: stream)
-        case .takeSnapshot(let order, let snapshot): takeSnapshot(order, snapshot)
-        case .openSnapshot(let snapshot): snapshotWork.open(snapshot.id)
-        case .readSnapshot(let snapshot, let offset, let count, let peer, let stream):
-            snapshotWork.carrier?.submit(
-                .read(snapshot, offset: offset, count: count, peer: peer, stream: stream))
-        case .receiveSnapshot(let snapshot, let offset, let bytes):
-            observers.tally.snapshots.receivedBytes &+= UInt64(bytes.count)
-            spans?.receivesSnapshot(snapshot)
-            receiveSnapshot(snapshot, at: offset, bytes)
-        case .dropReceived: snapshotWork.carrier?.submit(.drop)
-        case .restore(let snapshot): restore(snapshot)
-        case .apply(let index):
-            observers.committed(through: index, count: max(0, index - machine.dueThrough), at: now)
-            machine.dueThrough = max(machine.dueThrough, index)
-            // A machine on the driver's queue applies entries at the end of the turn.
-            if !machine.applier.isInline { handOver() }
-        case .abandon(let index): abandon(after: index)
-        case .readReady(let id, let proof):
-            observers.latencies.readConfirmed(id.rawValue, at: now)
-            spans?.readEnded(id.rawValue)
-            if let read = calls.reads.removeValue(forKey: id.rawValue) { submit(.read(read, proof)) }
-        case .readFailed(let id, let why):
-            if case .notLeader = why, let read = calls.reads[id.rawValue], read.mayAskLeader, failure == nil {
-                // Another node leads, so ask it for its commit index. A limit of age stays in force (rule R7).
-                let kind = if case .stale = read.kind { read.kind } else { ReadKind.follower }
-                return step(.readRequested(id, kind))
-            }
-            observers.readFailed(id.rawValue)
-            spans?.readEnded(id.rawValue, why)
-            calls.reads.removeValue(forKey: id.rawValue)?.fail(error(for: why))
+            host.storage.writer.read(first..<last.next, for: peer, stream: stream)
         case .membershipChanged:
-            membership = engine.membership
-            adoptMark()
-            observers.tally.keepRoundTrips(of: engine.membership)
             // Send these first: one may be for a member that the new configuration does not contain.
             sendMessages()
-            transport.updatePeers(peers())
-        case .roundTrip(let peer, let nanoseconds):
-            observers.tally.roundTrip(nanoseconds, to: peer)
-            observers.slowness.answered(by: peer, after: nanoseconds)
-        case .identityChanged: transport.updateIdentity(identity)
-        case .callEnded(let id, let outcome): callEnded(id, outcome)
+            host.membershipChanged(engine)
+        case .identityChanged: host.transport.updateIdentity(identity)
+
+        case .takeSnapshot(let order, let snapshot): snapshots.take(snapshot, order: order, &engine)
+        case .restore(let snapshot): do { try snapshots.restore(snapshot, &engine) } catch { fail(error) }
+        case .openSnapshot(let snapshot): snapshots.open(snapshot.id)
+        case .readSnapshot(let snapshot, let offset, let count, let peer, let stream):
+            snapshots.carry(.read(snapshot, offset: offset, count: count, peer: peer, stream: stream))
+        case .receiveSnapshot(let snapshot, let offset, let bytes):
+            snapshots.carry(.receive(snapshot, offset: offset, bytes))
+        case .dropReceived: snapshots.carry(.drop)
+
+        case .abandon(let index): calls.abandon(after: index, engine)
+        case .readReady(let id, let proof): calls.confirmRead(id, by: proof, &engine, at: now)
+        case .readFailed(let id, let why): if let input = calls.rejectRead(id, because: why, &engine, at: now) { step(input) }
+        case .callEnded(AddressRepair.call, _): mailbox.post(.peer(.addressesRecorded))
+        case .callEnded(let id, let outcome): calls.end(id, with: outcome, engine, at: now)
+
         case .fence(let reason): fail(NodeFailure(reason, as: .nodeFenced))
-        case .trace(let event):
-            observers.tally.note(event)
-            trace(event)
-            spans?.note(event, engine)
+        case .apply, .roundTrip, .trace: break
         }
     }
-
-    // MARK: The machine
-
-    /// Queues a request for the machine, after the committed entries that it has not received yet.
-    func submit(_ order: ApplyRequest) {
-        handOver()
-        machine.isBehind = true
-        machine.applier.submit(order)
-    }
-
-    /// Passes committed entries to the applier.
-    func handOver() {
-        let index = machine.dueThrough
-        guard index > machine.handedThrough else { return }
-        var entries: [EntryBatch] = []
-        var next = machine.handedThrough.next
-        // Entries are passed in memory only if all of them are cached. Otherwise the applier reads them from storage.
-        // It also does so if it is far behind, to limit the use of memory.
-        let mayHold = applierBacklog < 4 * options.applyBatch
-        while mayHold, next <= index {
-            let count = min(options.applyBatch, index - next + 1)
-            guard let batch = engine.log.cachedEntries(from: next, maxCount: count) else {
-                entries = []
-                break
-            }
-            entries.append(batch)
-            next = batch.lastIndex.next
-        }
-        machine.handedThrough = index
-        machine.isBehind = true
-        machine.applier.submit(.apply(through: index, entries: entries, waiters: calls.proposals.take(through: index)))
-    }
-
-    /// The number of entries that were passed to the applier and are not applied yet. A halted machine has discarded
-    /// them.
-    var applierBacklog: Int { engine.halt == nil ? max(0, machine.handedThrough - engine.appliedIndex) : 0 }
 }

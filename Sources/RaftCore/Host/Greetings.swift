@@ -1,4 +1,62 @@
 import RaftMembership
+import Synchronization
+
+/// The run that this node announces to its peers, and the last known run of each peer (rule M10).
+///
+/// The runs are kept in memory only. After a start, a node accepts the first run that it sees of each peer.
+final class PeerRuns: Sendable {
+    private struct State {
+        var own: ProcessRun
+        var seen: [Member: ProcessRun] = [:]
+    }
+
+    private let state: Mutex<State>
+    /// The maximum number of members to remember. It is larger than any cluster. Members that are not remembered are
+    /// accepted.
+    private static let capacity = 1024
+
+    init(own: ProcessRun) { state = Mutex(State(own: own)) }
+
+    var own: ProcessRun { state.withLock { $0.own } }
+
+    /// Updates the term that this node announces. The term must be durable.
+    func reached(_ term: Term) { state.withLock { $0.own.term = term } }
+
+    /// Returns the last known run of `member`.
+    func lastSeen(of member: Member) -> ProcessRun? { state.withLock { $0.seen[member] } }
+
+    /// Records a run of `member`, which was reached at its address, unless there is an objection to the run.
+    func remember(_ member: Member, _ processRun: ProcessRun) {
+        guard processRun.startCounter > 0, objection(to: member, processRun) == nil else { return }
+        state.withLock { state in
+            guard let seen = state.seen[member] else {
+                if state.seen.count < Self.capacity { state.seen[member] = processRun }
+                return
+            }
+            state.seen[member] = processRun
+            state.seen[member]?.term = max(processRun.term, seen.term)
+        }
+    }
+
+    /// Returns the reason why `processRun` cannot follow the last known run of `member`; nil if it can.
+    ///
+    /// Greetings of the same run may arrive in any order, so their terms are not compared.
+    func objection(to member: Member, _ processRun: ProcessRun) -> String? {
+        guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
+        if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
+        let what = "node \(member.id) shows start \(processRun.startCounter) in term \(processRun.term)"
+        if processRun.startCounter < seen.startCounter {
+            return "\(what), and start \(seen.startCounter) was seen before: its data is older than it was, or a copy"
+        }
+        if processRun.startCounter == seen.startCounter {
+            return "\(what), and another run had that number: its data is older than it was, or a copy"
+        }
+        if processRun.term < seen.term {
+            return "\(what), and term \(seen.term) was seen before: its data is older than it was"
+        }
+        return nil
+    }
+}
 
 /// The answers of members to the greetings of this node, and the term in these greetings (rules M10, N6).
 struct Greetings {

@@ -13,7 +13,7 @@ final class StorageAccess: @unchecked Sendable {
     let writer: StorageWriter
     private let heartbeat: ClosureJob
     /// The job that checks the data and updates the mark; nil if the data is lost with the process anyway.
-    let watch: StorageWatch?
+    private let watch: StorageWatch?
     // Unchecked, because the functions that use these variables are never called again before they return.
     /// The state of writes on the driver's queue.
     @exclusivity(unchecked) private var sequence = WriteSequence()
@@ -44,9 +44,24 @@ final class StorageAccess: @unchecked Sendable {
         try sequence.write(batches, ids) { try log.commit($0) }
     }
 
-    /// Returns the hard state that was written last; nil if none was written since the start. Call this on the queue of
-    /// the writes.
-    func lastHardState() -> HardState? { isInline ? sequence.hardState : writer.hardState }
+    /// Checks whether the disk has room for `bytes` of entries, and reports the answer.
+    func probe(bytes: Int) {
+        if isInline { writer.perform(probe: bytes) } else { writer.probe(bytes: bytes) }
+    }
+
+    /// Writes a new identity of this node, after all writes of the former one. It continues from the hard state on
+    /// disk, so writes that have not reached the disk are dropped.
+    /// - Parameter recovered: The hard state that was on disk at the start.
+    func writeLast(_ incarnation: Incarnation, of group: GroupID, recovered: HardState) {
+        let job = ClosureJob { [self] in
+            var hard = (isInline ? sequence.hardState : writer.hardState) ?? recovered
+            hard.beginNewIncarnation(as: incarnation)
+            (log as? MarkedStorage)?.suspend()
+            // If this write fails, other members refuse the node again after its next start.
+            try? log.commit([StorageBatch(group: group, hardState: hard)])
+        }
+        if isInline { job.run() } else { serialQueue.schedule(job) }
+    }
 
     /// Asks storage's queue to report that it is alive.
     func beat() { serialQueue.schedule(heartbeat) }
@@ -60,6 +75,9 @@ final class StorageAccess: @unchecked Sendable {
 
     /// The time at which `lookAfterData` must run even if nothing else happens, because the mark is behind the data.
     var nextAlarm: Instant { watch?.isMarkStale == true ? nextWatch : .distantFuture }
+
+    /// Ends the queue of the watch. Any thread may call this.
+    func stopWatch() { watch?.stop() }
 
     /// Closes storage after all jobs that use it.
     func close(_ completion: @escaping @Sendable () -> Void) {

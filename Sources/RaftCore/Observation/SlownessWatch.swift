@@ -3,7 +3,7 @@ import RaftTracing
 
 /// Notices parts of a cluster that work, but too slowly (rule P10).
 ///
-/// The driver calls `check` about once a second. A part counts as slow after three checks that found it slow, and as
+/// `check` runs about once a second. A part counts as slow after three checks that found it slow, and as
 /// sound again after five checks in a row that did not. So a single delay causes neither a warning nor a handover.
 struct SlownessWatch {
     enum Part: Hashable {
@@ -161,29 +161,22 @@ struct SlownessWatch {
     }
 }
 
-extension Driver {
-    /// Reports slow parts to the operator and to the engine.
-    func checkSlowness() {
-        guard failure == nil else { return }
-        let (latencies, bytes) = (observers.latencies, observers.tally.batchBytes.sum)
-        for finding in observers.slowness.check(engine, latencies, bytes: bytes, at: now) { report(finding) }
-        observers.latencies.mark()
-        step(observers.slowness.pace(at: now))
-    }
-
+extension SlownessWatch.Finding {
     /// Returns the explanation and the advice for answers of a voter that take `time` nanoseconds.
-    func describeRoundTrip(to peer: NodeID, of time: UInt64) -> String {
+    static func describeRoundTrip(to peer: NodeID, of time: UInt64, _ options: EngineOptions) -> String {
         let advised = (time / 10_000_000 + 1) * 100
         return "answers of node \(peer) take \(time / 1_000_000) ms, too long for an election timeout of "
             + "\(options.electionTimeout.lowerBound / 1_000_000) ms: check the network and that node, or set "
             + "raft.election to \(advised)ms..\(2 * advised)ms on all nodes"
     }
 
-    private func report(_ finding: SlownessWatch.Finding) {
-        let time = "\(finding.time / 1_000_000) ms"
-        guard finding.isSlow else {
+    /// Reports the finding to the operator.
+    func trace(to tracer: RaftTracer, on host: NodeHost, _ options: EngineOptions) {
+        let node = host.node
+        let time = "\(self.time / 1_000_000) ms"
+        guard isSlow else {
             let part =
-                switch finding.part {
+                switch self.part {
                 case .disk: "the disk of node \(node)"
                 case .stateMachine: "the state machine of node \(node)"
                 case .host: "the host of node \(node)"
@@ -192,9 +185,9 @@ extension Driver {
                 }
             return tracer.notice(.slownessEnded, "\(part) is no longer slow")
         }
-        switch finding.part {
+        switch self.part {
         case .disk:
-            let path = storage.log.place?.path ?? "its data directory"
+            let path = host.storage.log.place?.path ?? "its data directory"
             tracer.warning(
                 .diskSlow,
                 "the disk of node \(node) is slow: a write takes \(time); check the device of \(path), or "
@@ -212,7 +205,7 @@ extension Driver {
                 fields: [.peer(node.rawValue)])
         case .roundTrip(let peer):
             tracer.warning(
-                .linkSlow, describeRoundTrip(to: peer, of: finding.time), fields: [.peer(peer.rawValue)])
+                .linkSlow, Self.describeRoundTrip(to: peer, of: self.time, options), fields: [.peer(peer.rawValue)])
         case .follower(let peer):
             tracer.warning(
                 .nodeSlow,

@@ -85,8 +85,7 @@ final class SnapshotBuilder: Sendable {
     }
 
     /// Restores a machine from a snapshot. Any thread may call this.
-    func restore(_ snapshot: Snapshot, from reader: (any SnapshotReader)?, _ restoration: Restoration) {
-        guard let reader else { return }
+    func restore(_ snapshot: Snapshot, from reader: any SnapshotReader, _ restoration: Restoration) {
         serialQueue.schedule(
             ClosureJob { [self] in
                 do {

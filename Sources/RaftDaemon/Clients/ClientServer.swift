@@ -168,7 +168,7 @@ extension Raft {
     /// cluster yet knows no members, and accepts all of them.
     func objection(toClient owner: CertifiedIdentity) -> String? {
         guard let id = owner.member else { return nil }
-        let membership = driver.membership
+        let membership = driver.observer.membership
         guard !membership.isEmpty, membership.slot(of: id) == nil else { return nil }
         return "node \(id) is not a member of the cluster, as far as this node knows: use the certificate of a client"
     }

@@ -139,18 +139,18 @@ struct RaftClientService: ClientService {
             case .failure(let error): return completion(.failure(error))
             }
             guard !snapshot.isWithoutBody else {
-                let message = "node \(raft.driver.node) is a witness and has no state to back up: ask another node"
+                let message = "node \(raft.host.node) is a witness and has no state to back up: ask another node"
                 return raft.status { completion(.failure(RaftError(.unconfirmed, message, leader: $0.leader))) }
             }
             bodies.open(snapshot.id) { opened in
                 switch opened {
                 case .success:
-                    let name = raft.driver.clusterName
+                    let name = raft.host.clusterName
                     completion(
                         .success(
                             BackupOffer(
                                 snapshot: snapshot, clusterName: name, machine: machineName,
-                                node: raft.driver.node)))
+                                node: raft.host.node)))
                 case .failure(let error) where error.code == .snapshotFailed && attempts > 1:
                     offer(attempts: attempts - 1, completion)
                 case .failure(let error): completion(.failure(error))

@@ -159,7 +159,7 @@ package final class DaemonNode: Service {
         let clients = ClientServer(
             raft: raft, eventLoop: threads.environment.eventLoop, tracer: context.tracer.scoped(to: "clients"),
             limits: limits, certificates: context.certificates, machine: machine, metrics: metrics)
-        if let transport = raft.driver.transport as? ChannelTransport {
+        if let transport = raft.host.transport as? ChannelTransport {
             clients.relay(over: transport, electionTimeout: configuration.raft.electionTimeout.upperBound)
         }
         do {

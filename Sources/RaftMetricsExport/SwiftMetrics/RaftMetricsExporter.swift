@@ -24,7 +24,7 @@ public final class RaftMetricsExporter: Sendable {
         _ raft: Raft<Machine>, dimensions: [(String, String)]? = nil,
         factory: any MetricsFactory = MetricsSystem.factory
     ) {
-        self.init(dimensions: dimensions ?? [("node", "\(raft.driver.node)")], factory: factory) {
+        self.init(dimensions: dimensions ?? [("node", "\(raft.host.node)")], factory: factory) {
             MetricReport(await raft.metrics())
         }
     }

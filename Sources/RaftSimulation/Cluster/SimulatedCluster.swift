@@ -60,9 +60,9 @@ final class SimulatedCluster<Machine: StateMachine> {
         )
         process.raft = raft
         process.driver = raft.driver
-        process.receiver = raft.driver
+        process.receiver = raft.host
         process.identity = raft.driver.identity
-        raft.driver.probe = NodeWatch.of(process)
+        raft.driver.observer.probe = NodeWatch.of(process)
         // A transport delivers as soon as it listens. The node may begin later.
         var random = SeededRandom(seed: core.seed, of: .start, node.index, core.world.now.rawValue)
         guard random.chance(200) else { return begin(raft, process) }

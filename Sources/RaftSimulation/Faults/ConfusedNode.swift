@@ -72,7 +72,7 @@ final class ConfusedNode {
 
     private func greet(_ node: SimulatedNode, as other: SimulatedNode, saying word: Word, _ random: inout SeededRandom)
     {
-        guard var member = other.member, var run = other.process?.driver?.processRun else { return }
+        guard var member = other.member, var run = other.process?.driver?.host.processRun else { return }
         run.nonce = random.next()
         if word == .laterRun {
             run.startCounter += random.pick([1, 2, 1 << 40])

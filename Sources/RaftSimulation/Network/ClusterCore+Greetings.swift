@@ -30,7 +30,7 @@ extension ClusterCore {
         guard let hard = image.hardState, let cluster = hard.cluster, let process = other.process, other.isWorking,
             process.identity?.cluster == cluster, other.pausedUntil.map({ $0 <= world.now }) ?? true,
             network.isOpen(node.index, other.index), network.isOpen(other.index, node.index),
-            let seen = process.driver?.lastSeen(of: hard.member)
+            let seen = process.driver?.host.lastSeen(of: hard.member)
         else { return false }
         guard seen.startCounter > hard.startCounter || seen.term > hard.term else { return false }
         // A node believes only members that it knows. A node that is the only voter believes no other node (rule N6).

@@ -60,7 +60,7 @@ final class SimulatedProcess: @unchecked Sendable {
         isDead = true
         // The process may go on for a moment, but what it does has no effect any more.
         node.crashes = node.crashes.copied()
-        driver?.probe = nil
+        driver?.observer.probe = nil
         driver?.discard()
         driver = nil
         receiver = nil

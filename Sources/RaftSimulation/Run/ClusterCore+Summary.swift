@@ -42,8 +42,8 @@ extension ClusterCore {
                         + "in mode \(peer.mode.rawValue), which has acknowledged \(peer.matchIndex)"
                 }
             }
-            let depths = driver.depths
-            if depths.waiters != 0 || depths.reads != 0 || depths.machine > (engine.snapshots.taking == nil ? 0 : 1)
+            let depths = driver.load
+            if depths.proposals != 0 || depths.reads != 0 || depths.machine > (engine.snapshots.taking == nil ? 0 : 1)
                 || depths.bootstraps != 0
             {
                 return "\(node.id) keeps calls waiting: \(depths)"

@@ -42,21 +42,14 @@ final class DriverBench {
         let engine = RaftEngine(
             options: EngineOptions(options), group: .first, hardState: hard,
             recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(.first), seed: 1)
-        let environment = environment
-        let failures = failures
-        driver = Driver(
-            engine: engine, environment: environment, transport: transport, storage: storage,
-            storageQueue: environment.storage, clusterName: "test", clientAddresses: [], tracer: tracer,
-            makeApplier: { driver in
-                MachineApplier(
-                    machine: ListMachine(isInline: isInline), applied: 0,
-                    serialQueue: isInline ? environment.driver : environment.machine, isInline: isInline,
-                    storage: storage,
-                    group: .first, options: EngineOptions(), gate: driver.readGate, pulse: driver.pulse,
-                    tally: driver.proposalTally, forwarded: driver.calls.forwarding.calls,
-                    tracer: tracer, report: { [mailbox = driver.mailbox] in mailbox.post($0) })
-            },
-            onFailure: { failures.append(.failure($0)) })
+        var startup = NodeStartup(node: 1, clusterName: "test", options: options)
+        startup.tracer = tracer
+        let host = NodeHost(
+            startup, engine, storage: storage, storageQueue: environment.storage, transport: transport,
+            environment: environment)
+        driver = Driver(ListMachine(isInline: isInline), engine, on: host, crashes: CrashCounter(), tracer: tracer) {
+            [failures] in failures.append(.failure($0))
+        }
         driver.begin()
         settle()
     }
@@ -81,7 +74,7 @@ final class DriverBench {
     }
 
     func receive(_ message: Message, from sender: UInt64 = 2, trace: TraceContext? = nil) {
-        driver.received([
+        driver.host.received([
             Envelope(
                 group: .first, from: TestEngine.member(sender), to: engine.member, message: message, trace: trace)
         ])
@@ -144,7 +137,7 @@ final class DriverBench {
     /// Shuts the driver down. Returns whether it reported the end.
     func stop() -> Bool {
         let ended = Outcomes<Bool>()
-        driver.post(.stop { ended.append(.success(true)) })
+        driver.mailbox.post(.stop { ended.append(.success(true)) })
         settle()
         return !ended.values.isEmpty
     }

@@ -73,7 +73,7 @@ struct DriverSpanTests {
         bench.receive(append(9, after: last), from: 3, trace: trace(2))
         bench.environment.driver.run()
         #expect(bench.engine.role == .follower && spans(2, .persist).isEmpty)
-        bench.driver.abandon(after: .zero)
+        bench.driver.carryOut(.abandon(after: .zero))
         #expect(spans(2, .persist).isEmpty && spans(1, .commit).isEmpty)
         bench.settle()
         #expect(spans(2, .persist).map(\.failure) == [nil])
@@ -92,7 +92,7 @@ struct DriverSpanTests {
         propose(2)
         bench.settle()
         #expect(spans(2, .replicate).isEmpty)
-        bench.driver.disconnected(2)
+        bench.driver.host.disconnected(2)
         bench.settle()
         #expect(spans(2, .replicate).map(\.failure) == ["the connection is gone"] && spans(2, .commit).isEmpty)
     }

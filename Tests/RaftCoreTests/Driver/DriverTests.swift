@@ -257,7 +257,7 @@ struct DriverTests {
         let error = try #require(bench.proposals.errors.first)
         #expect(error.code == .notSupported && error.outcome == .rejected && bench.engine.log.last == last)
         #expect(
-            error.message == "the command needs version 2 of the machine, and the cluster uses 1: nodes 1, 2 and 3 "
+            error.message == "the command needs version 2 of the state machine, and the cluster uses 1: nodes 1, 2 and 3 "
                 + "have an older release, or no connection to this node")
     }
 
@@ -297,7 +297,7 @@ struct DriverTests {
         bench.settle()
         #expect(bench.proposals.values == [1])
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown, .unknown])
-        let status = bench.driver.metrics(bench.environment.now())
+        let status = bench.driver.status(at: bench.environment.now())
         #expect(status.halt?.index == 4 && status.halt?.reason.contains("Broken") == true)
         #expect(status.appliedIndex == 3 && status.commitIndex == 5)
         #expect(bench.failures.results.isEmpty && bench.engine.role == .leader)
@@ -384,14 +384,14 @@ struct DriverTests {
         let bench = try DriverBench()
         bench.lead()
         let (stream, continuation) = AsyncStream.makeStream(of: RaftStatus.self)
-        bench.driver.post(.subscribe(.status(continuation), id: 1))
+        bench.driver.mailbox.post(.subscribe(.status(continuation), id: 1))
         bench.settle()
         let seen = DriverBench.Outcomes<Bool>()
         let proposal = CallbackProposal<Int>(payload: [1]) { _ in seen.append(.success(true)) }
         bench.driver.mailbox.post(proposal: proposal)
         bench.settle()
         #expect(seen.values.count == 1)
-        bench.driver.post(.unsubscribe(id: 1))
+        bench.driver.mailbox.post(.unsubscribe(id: 1))
         bench.settle()
         continuation.finish()
         var all: [RaftStatus] = []

@@ -288,9 +288,9 @@ struct ForwardingTests {
         let bench = try DriverBench(TestEngine.three)
         bench.lead()
         // Node 2 answers, and node 3 does not.
-        bench.driver.reached(TestEngine.member(2), processRun: .unknown)
+        bench.driver.host.reached(TestEngine.member(2), processRun: .unknown)
         #expect(try bench.nextObstacles() == [nil, .undialled])
-        bench.driver.reached(TestEngine.member(3), processRun: .unknown)
+        bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
         #expect(try bench.nextObstacles() == [nil, nil])
         for _ in 0..<13 { _ = try bench.nextObstacles() }
         #expect(try bench.nextObstacles() == [nil, .unheard])
@@ -306,7 +306,7 @@ struct ForwardingTests {
         bench.lead()
         var warnings: [Int] = []
         for _ in 0..<3 {
-            bench.driver.dialled(3, at: nil)
+            bench.driver.host.dialled(3, at: nil)
             bench.settle()
             warnings.append(sink.events.count { $0.kind == .peerUndialled })
             for _ in 0..<21 { _ = try bench.nextObstacles() }
@@ -332,7 +332,7 @@ struct ForwardingTests {
         bench.receive(.forwardedCommands(ForwardedCommands([[5]], from: MemberRun(member: member, start: 9))), from: 3)
         bench.settle()
         #expect(bench.engine.log.last.index == last)
-        bench.driver.reached(member, processRun: .unknown)
+        bench.driver.host.reached(member, processRun: .unknown)
         bench.receive(.forwardedCommands(ForwardedCommands([[7]], from: MemberRun(member: member, start: 1))), from: 3)
         bench.settle()
         #expect(bench.engine.log.last.index == last.next)

@@ -22,21 +22,21 @@ struct LivenessCountersTests {
     func idle(_ isInline: Bool) throws {
         let bench = try DriverBench(isInline: isInline)
         bench.lead()
-        let expected = Counts(bench.driver.pulse, driver: 2, storage: 2, machine: 2)
+        let expected = Counts(bench.driver.host.pulse, driver: 2, storage: 2, machine: 2)
         for _ in 1...2 {
-            bench.driver.post(.beat)
+            bench.driver.mailbox.post(.beat)
             bench.settle()
         }
-        #expect(Counts(bench.driver.pulse) == expected)
+        #expect(Counts(bench.driver.host.pulse) == expected)
     }
 
     @Test("Only the part that hangs does not answer")
     func hanging() throws {
         let bench = try DriverBench(isInline: false)
         bench.lead()
-        let pulse = bench.driver.pulse
+        let pulse = bench.driver.host.pulse
         var expected = Counts(pulse)
-        bench.driver.post(.beat)
+        bench.driver.mailbox.post(.beat)
         #expect(Counts(pulse) == expected)
         bench.environment.driver.run()
         expected.driver += 1
@@ -53,10 +53,10 @@ struct LivenessCountersTests {
     func busy() throws {
         let bench = try DriverBench(isInline: false)
         bench.lead()
-        let before = Counts(bench.driver.pulse)
+        let before = Counts(bench.driver.host.pulse)
         bench.propose(1, 2, 3)
         bench.settle()
-        let after = Counts(bench.driver.pulse)
+        let after = Counts(bench.driver.host.pulse)
         #expect(bench.proposals.values == [1, 2, 3])
         #expect(after.driver == before.driver && after.storage > before.storage)
         #expect(after.machine == before.machine + 3)
@@ -66,9 +66,9 @@ struct LivenessCountersTests {
     func ended() throws {
         let bench = try DriverBench()
         #expect(bench.stop())
-        let before = Counts(bench.driver.pulse)
-        bench.driver.post(.beat)
+        let before = Counts(bench.driver.host.pulse)
+        bench.driver.mailbox.post(.beat)
         bench.settle()
-        #expect(Counts(bench.driver.pulse) == before)
+        #expect(Counts(bench.driver.host.pulse) == before)
     }
 }

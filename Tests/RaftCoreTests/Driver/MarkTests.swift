@@ -87,13 +87,13 @@ struct DriverMarkTests {
     @Test("Peers learn a term only when it is durable (M10)")
     func durableTerm() throws {
         let bench = try DriverBench(TestEngine.three, marks: MarkHistory())
-        let before = bench.driver.processRun
+        let before = bench.driver.host.processRun
         #expect(before.startCounter == 1 && before.nonce == 7 && before.term == 1)
         bench.receive(.heartbeat(Heartbeat(term: 5, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.environment.driver.run()
-        #expect(bench.engine.term == 5 && bench.driver.processRun.term == 1)
+        #expect(bench.engine.term == 5 && bench.driver.host.processRun.term == 1)
         bench.settle()
-        #expect(bench.driver.processRun.term == 5)
+        #expect(bench.driver.host.processRun.term == 5)
     }
 
     @Test("A node that two peers refuse because of lost data fences itself, and ends its calls (M10)")
@@ -103,7 +103,7 @@ struct DriverMarkTests {
         bench.propose(1)
         bench.settle()
         for peer in [2, 3] as [NodeID] {
-            bench.driver.refusedAsAmnesiac(by: peer, "node 1 shows start 4 in term 2, and start 6 was seen before")
+            bench.driver.host.refusedAsAmnesiac(by: peer, "node 1 shows start 4 in term 2, and start 6 was seen before")
         }
         bench.settle()
         let error = try #require(bench.failures.errors.first)
@@ -120,7 +120,7 @@ struct DriverMarkTests {
     func doubted() throws {
         let bench = try DriverBench(TestEngine.three)
         let heartbeat = Message.heartbeat(Heartbeat(term: 5, stream: 1, previous: .zero, leaderCommit: 0, round: 1))
-        bench.driver.refusedAsAmnesiac(by: 2, "older")
+        bench.driver.host.refusedAsAmnesiac(by: 2, "older")
         bench.settle()
         _ = bench.transport.take()
         bench.receive(heartbeat, from: 3)
@@ -131,15 +131,15 @@ struct DriverMarkTests {
         }
         #expect(bench.transport.take().isEmpty && bench.engine.term == 1 && bench.failures.errors.isEmpty)
 
-        bench.driver.reached(TestEngine.member(3), processRun: .unknown)
+        bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
         bench.receive(heartbeat, from: 3)
         bench.settle()
         #expect(!bench.transport.take().isEmpty && bench.engine.term == 5)
         // Repeated refusals by the same member count once.
-        for _ in 0..<3 { bench.driver.refusedAsAmnesiac(by: 2, "older") }
+        for _ in 0..<3 { bench.driver.host.refusedAsAmnesiac(by: 2, "older") }
         bench.settle()
         #expect(!bench.engine.isDoubted && bench.failures.errors.isEmpty)
-        bench.driver.refusedAsAmnesiac(by: 3, "older")
+        bench.driver.host.refusedAsAmnesiac(by: 3, "older")
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac)
     }
@@ -149,7 +149,7 @@ struct DriverMarkTests {
         let alone = TestEngine.membership([1], learners: [2])
         for (membership, peer) in [(TestEngine.three, 9), (alone, 2)] as [(Membership, NodeID)] {
             let bench = try DriverBench(membership)
-            for _ in 0..<2 { bench.driver.refusedAsAmnesiac(by: peer, "older") }
+            for _ in 0..<2 { bench.driver.host.refusedAsAmnesiac(by: peer, "older") }
             bench.settle()
             #expect(bench.failures.errors.isEmpty && !bench.engine.isDoubted)
         }
@@ -159,28 +159,29 @@ struct DriverMarkTests {
     func greeting() throws {
         let bench = try DriverBench(TestEngine.three)
         let (member, processRun) = (TestEngine.member(2), ProcessRun(startCounter: 3, nonce: 1, term: 4))
-        bench.driver.reached(member, processRun: processRun)
+        bench.driver.host.reached(member, processRun: processRun)
         #expect(
-            bench.driver.objection(to: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4)) == nil)
+            bench.driver.host.objection(to: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))
+                == nil)
         #expect(
-            bench.driver.objection(to: member, processRun: processRun) == nil
-                && bench.driver.lastSeen(of: member) == processRun)
+            bench.driver.host.objection(to: member, processRun: processRun) == nil
+                && bench.driver.host.lastSeen(of: member) == processRun)
         let next = ProcessRun(startCounter: 4, nonce: 2, term: 4)
-        bench.driver.reached(member, processRun: next)
+        bench.driver.host.reached(member, processRun: next)
         #expect(
-            bench.driver.objection(to: member, processRun: processRun) != nil
-                && bench.driver.lastSeen(of: member) == next)
+            bench.driver.host.objection(to: member, processRun: processRun) != nil
+                && bench.driver.host.lastSeen(of: member) == next)
     }
 
     @Test("Connections with many different ids use no memory (N6)")
     func unknownPeers() throws {
         let bench = try DriverBench(TestEngine.three)
         for id in 100..<200 as Range<UInt64> {
-            bench.driver.connected(Member(id: NodeID(id), incarnation: 1), clientAddresses: ["tcp:nowhere:1"])
-            bench.driver.disconnected(NodeID(id))
+            bench.driver.host.connected(Member(id: NodeID(id), incarnation: 1), clientAddresses: ["tcp:nowhere:1"])
+            bench.driver.host.disconnected(NodeID(id))
         }
         bench.settle()
-        #expect(bench.driver.directory.clientAddresses.isEmpty && bench.engine.knownPeers.incarnations.isEmpty)
+        #expect(bench.driver.host.directory.clientAddresses.isEmpty && bench.engine.knownPeers.incarnations.isEmpty)
     }
 
     @Test(
@@ -199,7 +200,7 @@ struct DriverMarkTests {
         }
         append(2, after: LogID(term: 1, index: 1), commit: 2)
         append(3, after: LogID(term: 2, index: 2), commit: 3)
-        for peer in [2, 3] as [NodeID] { bench.driver.refusedAsAmnesiac(by: peer, "older") }
+        for peer in [2, 3] as [NodeID] { bench.driver.host.refusedAsAmnesiac(by: peer, "older") }
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac && bench.engine.hard.commitHint == 2)
         let found = try bench.storage.recover(.first)

@@ -8,7 +8,7 @@ import Testing
 @Suite("Metrics of a driver")
 struct StatisticsTests {
     private func statistics(_ bench: DriverBench) -> RaftMetrics {
-        bench.driver.statistics(bench.environment.now())
+        bench.driver.metrics(at: bench.environment.now())
     }
 
     @Test("Each proposal is counted and measured once, from its append to its commit (W1, W5)")
@@ -37,7 +37,7 @@ struct StatisticsTests {
         #expect(after.batchBytes.sum == before.batchBytes.sum + UInt64(entries.byteCount))
         #expect(
             after.storageCommit.count == UInt64(bench.storage.commits.count) - 1, "the first commit created the log")
-        #expect(after.status == bench.driver.metrics(bench.environment.now()))
+        #expect(after.status == bench.driver.status(at: bench.environment.now()))
     }
 
     @Test("A proposal that is not appended counts as rejected, wherever it was refused (W1)")
@@ -55,7 +55,7 @@ struct StatisticsTests {
         #expect(statistics(bench).proposals == counts(accepted: 2, rejected: 2))
         #expect(bench.proposals.errors.count == 2)
         #expect(bench.stop())
-        #expect(bench.driver.finalStatistics.proposals == counts(accepted: 2, rejected: 2))
+        #expect(bench.driver.observer.finalMetrics?.proposals == counts(accepted: 2, rejected: 2))
     }
 
     @Test("A proposal counts as unknown if its disk or machine fails (W1, W2)", arguments: [true, false])
@@ -135,7 +135,7 @@ struct StatisticsTests {
         let after = try #require(statistics(bench).roundTrips.first)
         #expect(after.nanoseconds.count == 2 && after.nanoseconds.sum == before.nanoseconds.sum + 3000)
 
-        var tally = DriverTally()
+        var tally = Counters(applied: .zero)
         tally.roundTrip(5, to: 2)
         tally.roundTrip(5, to: 7)
         tally.keepRoundTrips(of: TestEngine.membership([1, 2, 3]))
@@ -209,11 +209,11 @@ struct StatisticsTests {
 
     @Test("The entries of a restored snapshot count neither as committed nor as applied")
     func restored() {
-        var tally = DriverTally()
-        tally.applied(through: 5, after: 0)
+        var tally = Counters(applied: .zero)
+        tally.applied(through: 5)
         tally.restores(through: 100)
-        tally.applied(through: 100, after: 5)
-        tally.applied(through: 103, after: 100)
+        tally.applied(through: 100)
+        tally.applied(through: 103)
         #expect(tally.applied == 8)
     }
 
@@ -224,7 +224,7 @@ struct StatisticsTests {
         bench.propose(1)
         bench.settle()
         #expect(bench.stop())
-        #expect(bench.driver.finalStatistics.proposals.accepted == 1)
-        #expect(bench.driver.finalStatistics.status.failure != nil)
+        #expect(bench.driver.observer.finalMetrics?.proposals.accepted == 1)
+        #expect(bench.driver.observer.finalMetrics?.status.failure != nil)
     }
 }

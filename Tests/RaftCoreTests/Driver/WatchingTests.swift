@@ -9,7 +9,7 @@ struct WatchingTests {
     private func leadership(_ bench: DriverBench, _ id: UInt64 = 1) -> AsyncStream<RaftLeadership> {
         let (stream, continuation) = AsyncStream.makeStream(
             of: RaftLeadership.self, bufferingPolicy: .bufferingNewest(1))
-        bench.driver.post(.subscribe(.leadership(continuation), id: id))
+        bench.driver.mailbox.post(.subscribe(.leadership(continuation), id: id))
         bench.settle()
         return stream
     }
@@ -36,13 +36,13 @@ struct WatchingTests {
     @Test("A driver without readers keeps no events")
     func noReaders() throws {
         let bench = try DriverBench()
-        #expect(bench.driver.observers.subscribers.isEmpty)
+        #expect(bench.driver.observer.subscribers.isEmpty)
         let streams = (leadership(bench, 1), leadership(bench, 2))
-        #expect(!bench.driver.observers.subscribers.isEmpty)
+        #expect(!bench.driver.observer.subscribers.isEmpty)
         for id in 1...2 as ClosedRange<UInt64> {
-            bench.driver.post(.unsubscribe(id: id))
+            bench.driver.mailbox.post(.unsubscribe(id: id))
             bench.settle()
-            #expect(bench.driver.observers.subscribers.isEmpty == (id == 2))
+            #expect(bench.driver.observer.subscribers.isEmpty == (id == 2))
         }
         withExtendedLifetime(streams) {}
     }
@@ -51,12 +51,12 @@ struct WatchingTests {
     func afterTheEnd() async throws {
         let bench = try DriverBench()
         let (stream, continuation) = AsyncStream.makeStream(of: RaftLeadership.self)
-        bench.driver.post(.stop {})
+        bench.driver.mailbox.post(.stop {})
         // The driver handles this in the same turn, after the shutdown.
-        bench.driver.post(.subscribe(.leadership(continuation), id: 1))
+        bench.driver.mailbox.post(.subscribe(.leadership(continuation), id: 1))
         bench.settle()
         var count = 0
         for await _ in stream { count += 1 }
-        #expect(count <= 1 && bench.driver.observers.subscribers.isEmpty)
+        #expect(count <= 1 && bench.driver.observer.subscribers.isEmpty)
     }
 }

@@ -123,7 +123,7 @@ struct WriteSequenceTests {
         bench.read()
         bench.settle()
         #expect(bench.reads.values.map(\.commands) == [[]])
-        #expect(bench.driver.metrics(bench.environment.now()).isDiskFull && bench.failures.results.isEmpty)
+        #expect(bench.driver.status(at: bench.environment.now()).isDiskFull && bench.failures.results.isEmpty)
         bench.storage.isFull = false
         for _ in 0..<100 where bench.engine.room.isFull {
             bench.ring()
@@ -131,7 +131,7 @@ struct WriteSequenceTests {
         }
         bench.propose(3)
         bench.settle()
-        #expect(!bench.driver.metrics(bench.environment.now()).isDiskFull)
+        #expect(!bench.driver.status(at: bench.environment.now()).isDiskFull)
         // The first command is applied too, even if its call has ended as unknown.
         #expect(bench.proposals.values.last == 2)
     }

@@ -144,7 +144,7 @@ final class SimulatedScenarioCluster: ScenarioCluster {
 
     func status(_ node: NodeID) async throws -> ScenarioStatus? {
         guard sleeps[node] == nil, let process = try find(node).process, let driver = process.driver else { return nil }
-        return ScenarioStatus(driver.metrics(process.node.clock.time(at: core.world.now)))
+        return ScenarioStatus(driver.status(at: process.node.clock.time(at: core.world.now)))
     }
 
     func leadersByTerm() async throws -> [Term: Set<NodeID>] {

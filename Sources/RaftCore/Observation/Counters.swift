@@ -1,7 +1,8 @@
 import RaftMembership
+import Synchronization
 
-/// Counters of the driver. Only the driver changes them, on its own queue, so that counting is a plain addition.
-struct DriverTally {
+/// The counters of a node. Only the driver's queue changes them, so that counting is a plain addition.
+struct Counters {
     var accepted: UInt64 = 0
     var reads = RaftMetrics.Reads()
     var elections = RaftMetrics.Elections()
@@ -11,8 +12,10 @@ struct DriverTally {
     private(set) var batchEntries = RaftHistogram.sizes
     private(set) var batchBytes = RaftHistogram.bytes
     private(set) var roundTrips: [RaftMetrics.RoundTrips] = []
-    /// The last index covered by a snapshot that the machine has restored or will restore.
-    private var restoredThrough = LogIndex.zero
+    /// The last entry that was counted as applied, or that a snapshot covers.
+    private var countedThrough: LogIndex
+
+    init(applied index: LogIndex) { countedThrough = index }
 
     mutating func read(_ kind: ReadKind) {
         switch kind {
@@ -30,13 +33,13 @@ struct DriverTally {
         batchBytes.record(UInt64(entries.byteCount))
     }
 
-    mutating func restores(through index: LogIndex) { restoredThrough = max(restoredThrough, index) }
+    mutating func restores(through index: LogIndex) { countedThrough = max(countedThrough, index) }
 
     /// Counts applied entries, without those that a snapshot covers.
-    /// - Parameter earlier: the applied index before this call.
-    mutating func applied(through index: LogIndex, after earlier: LogIndex) {
-        let start = max(earlier, min(restoredThrough, index))
-        if index > start { applied &+= UInt64(index - start) }
+    mutating func applied(through index: LogIndex) {
+        guard index > countedThrough else { return }
+        applied &+= UInt64(index - countedThrough)
+        countedThrough = index
     }
 
     mutating func note(_ event: EngineEvent) {
@@ -67,5 +70,24 @@ struct DriverTally {
     /// Removes nodes that are not members any more, so that the list stays short.
     mutating func keepRoundTrips(of membership: Membership) {
         roundTrips.removeAll { trips in !membership.members.contains { $0.member.id == trips.peer } }
+    }
+}
+
+/// Counters of proposals that end without an output. Any thread may use them.
+final class ProposalTally: Sendable {
+    private let rejectedCount = Atomic<UInt64>(0)
+    private let unknownCount = Atomic<UInt64>(0)
+
+    var rejected: UInt64 { rejectedCount.load(ordering: .relaxed) }
+    var unknown: UInt64 { unknownCount.load(ordering: .relaxed) }
+
+    /// Fails a proposal, and counts it by its outcome.
+    func fail(_ proposal: Proposal, _ error: RaftError) {
+        switch error.outcome {
+        case .rejected: rejectedCount.wrappingAdd(1, ordering: .relaxed)
+        case .unknown: unknownCount.wrappingAdd(1, ordering: .relaxed)
+        case .committed: break
+        }
+        proposal.fail(error)
     }
 }

@@ -1,27 +1,43 @@
 import RaftMembership
 import RaftTracing
 
-// Traces each step of the protocol, for the flight recorder and for the trace level. The compiler removes this code if
-// that level is not compiled in.
-extension Driver {
-    /// The term and the log positions before a step.
-    struct TracedMarks {
-        var term: Term
-        var last: LogIndex
-        var flushed: LogIndex
-        var commit: LogIndex
-        var applied: LogIndex
+/// Traces each step of the protocol, for the flight recorder and for the trace level. The compiler removes this code if
+/// that level is not compiled in.
+struct StepTracer {
+    /// The term and the log positions after a step.
+    private struct Marks {
+        let term: Term
+        let last: LogIndex
+        let flushed: LogIndex
+        let commit: LogIndex
+        let applied: LogIndex
+
+        init(_ engine: RaftEngine) {
+            (term, last, flushed) = (engine.term, engine.log.last.index, engine.log.flushed)
+            (commit, applied) = (engine.commitIndex, engine.appliedIndex)
+        }
     }
 
-    var tracedMarks: TracedMarks {
-        TracedMarks(
-            term: engine.term, last: engine.log.last.index, flushed: engine.log.flushed, commit: engine.commitIndex,
-            applied: engine.appliedIndex)
+    private let tracer: RaftTracer
+    /// The marks of the last step; nil while steps are not traced.
+    private var marks: Marks?
+    /// The replication modes of the peers, and the lease, when they were last traced.
+    private var modes: [Progress.Mode] = []
+    private(set) var hasLease = false
+
+    init(_ tracer: RaftTracer) { self.tracer = tracer }
+
+    /// Whether steps are traced in this turn.
+    var isOn: Bool { marks != nil }
+
+    /// Follows the level of the tracer, which may change at any time.
+    mutating func beginTurn(_ engine: inout RaftEngine) {
+        marks = RaftTracer.isCompiledIn(.trace) && tracer.isEnabled(.debug) ? Marks(engine) : nil
     }
 
-    func traceStep(_ input: Input?) {
-        guard RaftTracer.isCompiledIn(.trace), let before = observers.tracedMarks else { return }
-        observers.tracedMarks = tracedMarks
+    mutating func stepped(_ engine: RaftEngine, after input: Input?) {
+        guard RaftTracer.isCompiledIn(.trace), let before = marks else { return }
+        marks = Marks(engine)
         if case .received(let envelope) = input {
             let (term, marks) = (envelope.message.term ?? .zero, envelope.message.marks)
             tracer.trace(
@@ -57,10 +73,10 @@ extension Driver {
                 .entriesApplied, "applied to entry \(engine.appliedIndex)",
                 fields: [.index(engine.appliedIndex.rawValue)])
         }
-        traceModes()
+        traceModes(engine)
     }
 
-    func traceSent(_ message: Message, to peer: Member) {
+    func sent(_ message: Message, to peer: Member) {
         guard RaftTracer.isCompiledIn(.trace), tracer.isEnabled(.trace) else { return }
         let (term, marks) = (message.term ?? .zero, message.marks)
         tracer.trace(
@@ -72,15 +88,15 @@ extension Driver {
     }
 
     /// Traces each peer whose replication mode has changed since the last call.
-    private func traceModes() {
+    private mutating func traceModes(_ engine: RaftEngine) {
         let progress = engine.progress
-        guard observers.tracedModes.count == progress.count else {
-            observers.tracedModes = progress.map(\.mode)
+        guard modes.count == progress.count else {
+            modes = progress.map(\.mode)
             return
         }
-        for slot in progress.indices where progress[slot].mode != observers.tracedModes[slot] {
+        for slot in progress.indices where progress[slot].mode != modes[slot] {
             let peer = progress[slot]
-            observers.tracedModes[slot] = peer.mode
+            modes[slot] = peer.mode
             tracer.debug(
                 .progressChanged,
                 "node \(peer.member.id) is in state \(peer.mode.rawValue), at entry \(peer.matchIndex)",
@@ -90,9 +106,9 @@ extension Driver {
         }
     }
 
-    func traceLease(_ holds: Bool) {
+    mutating func leaseChanged(to holds: Bool, _ engine: RaftEngine) {
         guard RaftTracer.isCompiledIn(.debug) else { return }
-        observers.tracedLease = holds
+        hasLease = holds
         tracer.debug(
             .leaseChanged, "the lease of leader \(engine.member.id) \(holds ? "begins" : "has run out")",
             fields: [.term(engine.term.rawValue), .state(holds ? "held" : "lost")])

@@ -6,7 +6,7 @@ import RaftTracing
 /// It exists only if spans are recorded. Work that is not sampled costs almost nothing: proposals are checked once per
 /// batch, and only traced messages carry a context. Only the driver's queue uses this type. All lists are bounded, and
 /// work beyond the limit is not traced.
-final class DriverSpans {
+final class OpenSpans {
     /// The maximum number of open spans of one kind, and of traced entries.
     static let limit = 1024
     /// The maximum number of open spans for messages to one peer.

@@ -1,11 +1,11 @@
 import RaftMembership
 import RaftTracing
 
-// Reports the engine's events as messages for operators.
-extension Driver {
-    func trace(_ event: EngineEvent) {
+extension EngineEvent {
+    /// Reports the event as a message for operators.
+    func trace(to tracer: RaftTracer, _ engine: RaftEngine) {
         let own = engine.member.id
-        switch event {
+        switch self {
         case .roleChanged(let role, let term):
             tracer.info(
                 .roleChanged, "node \(own) is \(role.rawValue) in term \(term)",
@@ -28,7 +28,7 @@ extension Driver {
             tracer.debug(
                 .voteRefused, "node \(own) refuses node \(candidate.id) its \(isPreVote ? "pre-vote" : "vote")",
                 fields: [.peer(candidate.id.rawValue), .term(term.rawValue)])
-        case .voteLate(let peer, let nanoseconds): observers.slowness.answered(by: peer, after: nanoseconds)
+        case .voteLate: break
         case .quorumLost(let term):
             tracer.warning(
                 .quorumLost, "node \(own) no longer reaches a quorum and stops leading term \(term)",
@@ -66,12 +66,12 @@ extension Driver {
         case .configurationAdopted(let id, let membership):
             tracer.info(
                 .configurationAdopted,
-                "the configuration in entry \(id) is in effect: \(Self.describe(membership))",
+                "the configuration in entry \(id) is in effect: \(membership.summary)",
                 fields: [.index(id.index.rawValue), .term(id.term.rawValue)])
         case .configurationCommitted(let id, let membership):
             tracer.notice(
                 .configurationCommitted,
-                "the configuration in entry \(id) is committed: \(Self.describe(membership))",
+                "the configuration in entry \(id) is committed: \(membership.summary)",
                 fields: [.index(id.index.rawValue), .term(id.term.rawValue)])
         case .learnerCaughtUp(let learner, let rounds):
             tracer.info(
@@ -192,15 +192,5 @@ extension Driver {
                 fields: [.peer(leader.id.rawValue), .count(count)])
         case .protocolViolation(let reason): tracer.error(.protocolViolation, reason, fields: [.reason(reason)])
         }
-    }
-    /// Returns a description of `membership`, such as `voters 1, 2, 3 (before: 1, 2), learners 4, machine version 2`.
-    static func describe(_ membership: Membership) -> String {
-        func list(_ ids: [NodeID]) -> String { ids.map(\.description).joined(separator: ", ") }
-        let learners = membership.members.map(\.member.id).filter { !membership.isVoter($0) }
-        var text = "voters \(list(membership.voters))"
-        if let outgoing = membership.outgoingVoters { text += " (before: \(list(outgoing)))" }
-        if !learners.isEmpty { text += ", learners \(list(learners))" }
-        if membership.machineVersion > 1 { text += ", machine version \(membership.machineVersion)" }
-        return text
     }
 }

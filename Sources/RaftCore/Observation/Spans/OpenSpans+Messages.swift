@@ -2,7 +2,7 @@ import RaftMembership
 import RaftTracing
 
 // Spans of messages between nodes.
-extension DriverSpans {
+extension OpenSpans {
     /// Returns the trace context to send with a message; nil for none.
     func sends(_ message: Message, to peer: Member) -> TraceContext? {
         switch message {

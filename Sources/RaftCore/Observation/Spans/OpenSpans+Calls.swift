@@ -2,15 +2,15 @@ import RaftMembership
 import RaftTracing
 
 // Spans of reads and membership changes, and of the node's own work, such as elections and snapshots.
-extension DriverSpans {
+extension OpenSpans {
     func readRequested(_ id: UInt64, _ trace: TraceContext) {
         guard confirms.count < Self.limit, let span = tracer.startSpan(.confirm, in: trace) else { return }
         confirms.append((id, span))
     }
 
-    func readEnded(_ id: UInt64, _ why: Rejection? = nil) {
+    func readEnded(_ id: UInt64, _ why: String? = nil) {
         guard let position = confirms.firstIndex(where: { $0.id == id }) else { return }
-        end(confirms.remove(at: position).span, why.map { "\($0)" })
+        end(confirms.remove(at: position).span, why)
     }
 
     func changeBegan(_ id: CallID, _ trace: TraceContext) {

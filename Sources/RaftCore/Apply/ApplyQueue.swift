@@ -1,0 +1,117 @@
+import RaftMembership
+import RaftTracing
+
+/// The driver's side of the state machine: it passes committed entries and other requests to the applier, in order.
+///
+/// Three positions follow each other, and differ while work is on its way: `dueThrough` (the engine has ordered it),
+/// `passedThrough` (the applier has it), and the engine's `appliedIndex` (the applier has reported it).
+///
+/// Only the driver's queue uses this object, except for `stop`.
+final class ApplyQueue {
+    /// The lease, for the second check of reads (rule R4).
+    let gate: ReadGate
+    let sessions = SessionGauge()
+    /// The calls whose commands this node has forwarded. The applier ends them.
+    let forwarded = ForwardedCalls()
+    private let applier: any Applier
+    /// The queue of the state machine; nil if it runs on the driver's queue.
+    private let ownQueue: (any SerialQueue)?
+    private let batchSize: Int
+    /// The proposals that go to the applier together with their entries.
+    @exclusivity(unchecked) var waiters = WaiterQueue()
+    /// The last entry that the state machine must apply.
+    @exclusivity(unchecked) private(set) var dueThrough: LogIndex
+    /// The last entry that was passed to the applier.
+    @exclusivity(unchecked) private var passedThrough: LogIndex
+    /// Whether requests wait for a state machine that runs on the driver's queue.
+    @exclusivity(unchecked) private var isBehind = false
+
+    init<Machine: StateMachine>(
+        _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter, tracer: RaftTracer
+    ) {
+        let (environment, mailbox) = (host.environment, host.mailbox)
+        gate = ReadGate(environment: environment)
+        ownQueue = machine.isInline ? nil : environment.makeQueue(for: .machine)
+        batchSize = engine.options.applyBatch
+        dueThrough = engine.log.base.index
+        passedThrough = engine.log.base.index
+        applier = MachineApplier(
+            machine: machine, applied: engine.appliedIndex, serialQueue: ownQueue ?? environment.driverQueue,
+            isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
+            gate: gate, gauge: sessions, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
+            crashes: crashes,
+            logEnd: engine.isVoter ? engine.log.damage?.lastIndex ?? engine.log.last.index : nil,
+            clock: { environment.now().rawValue }, tracer: tracer, report: { mailbox.post($0) })
+    }
+
+    /// The number of requests that wait for the applier.
+    var count: Int { applier.queuedCount }
+
+    /// Returns the number of entries that the applier has and has not applied yet. A halted state machine has discarded
+    /// them.
+    func backlog(_ engine: inout RaftEngine) -> Int {
+        engine.halt == nil ? max(0, passedThrough - engine.appliedIndex) : 0
+    }
+
+    /// Lets the state machine apply the entries up to `index`. On the driver's queue it does so in `applyInline`.
+    func commit(through index: LogIndex, _ engine: inout RaftEngine) {
+        dueThrough = max(dueThrough, index)
+        if ownQueue != nil { passEntries(&engine) }
+    }
+
+    /// Skips the entries up to `index`, because a snapshot that covers them is restored next.
+    func skip(through index: LogIndex) { passedThrough = max(passedThrough, index) }
+
+    /// Queues a request, after the committed entries that the applier has not received yet.
+    func submit(_ request: ApplyRequest, _ engine: inout RaftEngine) {
+        passEntries(&engine)
+        isBehind = true
+        applier.submit(request)
+    }
+
+    /// Passes committed entries to the applier, with the proposals that wait for them.
+    func passEntries(_ engine: inout RaftEngine) {
+        let index = dueThrough
+        guard index > passedThrough else { return }
+        var entries: [EntryBatch] = []
+        var next = passedThrough.next
+        // Entries are passed in memory only if all of them are cached. Otherwise the applier reads them from storage.
+        // It also does so if it is far behind, to limit the use of memory.
+        let mayHold = backlog(&engine) < 4 * batchSize
+        while mayHold, next <= index {
+            guard let batch = engine.log.cachedEntries(from: next, maxCount: min(batchSize, index - next + 1)) else {
+                entries = []
+                break
+            }
+            entries.append(batch)
+            next = batch.lastIndex.next
+        }
+        passedThrough = index
+        isBehind = true
+        applier.submit(.apply(through: index, entries: entries, waiters: waiters.take(through: index)))
+    }
+
+    /// Runs a state machine that is on the driver's queue. Usually there is only one batch, and no other request waits.
+    /// - Returns: The last entry of such a batch, if it was applied at once. In other cases the applier posts mail.
+    func applyInline(_ engine: inout RaftEngine) -> LogIndex? {
+        guard ownQueue == nil else { return nil }
+        let due = dueThrough
+        if due > passedThrough {
+            if !isBehind,
+                let batch = engine.log.cachedEntries(
+                    from: passedThrough.next, maxCount: min(due - passedThrough, batchSize)), batch.lastIndex == due
+            {
+                passedThrough = due
+                return applier.apply(batch, &waiters) ? due : nil
+            }
+            passEntries(&engine)
+        }
+        guard isBehind else { return nil }
+        isBehind = false
+        applier.run()
+        return nil
+    }
+
+    /// Ends the queue of the state machine. Any thread may call this.
+    func stop() { ownQueue?.stop() }
+}

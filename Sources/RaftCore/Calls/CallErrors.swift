@@ -1,0 +1,97 @@
+import RaftMembership
+
+/// Makes the errors for calls that a node cannot serve. They say why, and name the node to ask.
+struct CallErrors {
+    let host: NodeHost
+    let observer: Observer
+
+    func error(for rejection: Rejection, _ engine: RaftEngine, at now: Instant) -> RaftError {
+        let hint = host.directory.leaderHint(engine)
+        switch rejection {
+        case .notLeader:
+            if let hint { return RaftError(.notLeader, "node \(hint.id) leads: ask it", leader: hint) }
+            if let why = reasonForNoLeader(engine, at: now) { return RaftError(.notLeader, "no leader: \(why)") }
+            return RaftError(.notLeader, "no leader is known at the moment: try again")
+        case .notFormed: return RaftError(.notFormed, "this node belongs to no cluster yet: bootstrap one first")
+        case .overloaded: return .tooManyCalls
+        case .diskFull(let nodes):
+            let names = nodes.map(\.description).joined(separator: ", ")
+            let disks = nodes.count == 1 ? "the disk of node \(names) is full" : "the disks of nodes \(names) are full"
+            return RaftError(.diskFull, "nothing was appended: \(disks); writes resume when there is space")
+        case .halted:
+            let leader = engine.leader == engine.member ? nil : hint
+            let place = engine.halt.map { " before entry \($0.index) (\($0.reason))" } ?? ""
+            let advice = leader.map { "ask node \($0.id), which leads" } ?? "ask another node"
+            return RaftError(
+                .halted, "the state machine of node \(host.node) has halted\(place): \(advice)", leader: leader)
+        case .transferring(let target):
+            let hint = LeaderHint(id: target.id, clientAddresses: host.directory.clientAddresses[target.id] ?? [])
+            return RaftError(
+                .notLeader, "leadership is being handed to node \(target.id): ask it in a moment", leader: hint)
+        case .removed: return .removed
+        case .witness:
+            let other = hint.map { "node \($0.id), which leads" } ?? "another"
+            return RaftError(.notLeader, "this node is a witness and has no state to read: ask \(other)", leader: hint)
+        case .unconfirmed:
+            if hint == nil, let why = reasonForNoLeader(engine, at: now) {
+                return RaftError(.unconfirmed, "no leader confirms the read: \(why)")
+            }
+            return RaftError(
+                .unconfirmed,
+                "the leader did not confirm the read in time, or this node is too far behind: ask it again, or another")
+        case .tooStale(let age): return .tooStale(age: age)
+        case .fenced: return RaftError(.stopped, "this node stopped after an error")
+        }
+    }
+
+    /// Returns the reason why no leader can be elected; nil if enough voters may be running and answer in time.
+    private func reasonForNoLeader(_ engine: RaftEngine, at now: Instant) -> String? {
+        // Without a leader, a voter hears from all other running voters. A node that does not vote may hear from none
+        // of them.
+        guard engine.mayCampaign else { return nil }
+        return host.directory.missingQuorum(engine, at: now)
+            ?? observer.slowness.distantVoter.map {
+                SlownessWatch.Finding.describeRoundTrip(to: $0.id, of: $0.time, engine.options)
+            }
+    }
+
+    /// Returns the error for a command that needs a later version of the state machine than the one in use (rule C9).
+    func error(forVersion needed: Int, _ engine: RaftEngine) -> RaftError {
+        let missing = engine.members(without: needed)
+        var reason = "all members know it, so it will be used soon: try again"
+        if engine.options.holdsVersion { reason = "all members know it, but it is held: run `raftctl raise-version`" }
+        if !missing.isEmpty { reason = "\(missing.namedWithHave) an older release, or no connection to this node" }
+        return RaftError(
+            .notSupported,
+            "the command needs version \(needed) of the state machine, and the cluster uses \(engine.settledVersion): "
+                + reason)
+    }
+
+    /// Returns the error for commands that are not forwarded, if the leader has refused them for two election timeouts.
+    func leadersRefusal(_ engine: RaftEngine) -> RaftError? {
+        guard let obstacle = engine.leadersObstacle(forTimeouts: 2), let hint = host.directory.leaderHint(engine) else {
+            return nil
+        }
+        let (code, reason): (RaftError.Code, String) =
+            switch obstacle {
+            case .undialled:
+                (.notLeader, "it cannot connect to this node; open this node's address for it, or ask the leader")
+            case .unheard:
+                (.notLeader, "it gets no messages from this node; check the network, or ask the leader")
+            case .diskFull: (.diskFull, "its disk is full; free space there")
+            case .quorumFull: (.diskFull, "the disks of too many voters are full; free space there")
+            case .halted: (.halted, "its state machine has halted; see its log")
+            }
+        return RaftError(
+            code, "node \(hint.id) leads, but takes no commands from node \(host.node): \(reason)", leader: hint)
+    }
+
+    /// Returns the error for proposals whose outcome this node can no longer determine.
+    func abandoned(_ engine: RaftEngine) -> RaftError {
+        let disk = "the disk of node \(host.node)"
+        let why =
+            engine.role != .leader
+            ? "leadership was lost" : engine.room.isFull ? "\(disk) was full" : "\(disk) did not finish a write"
+        return RaftError(.unknown, "\(why) before the command was committed: it may or may not be applied")
+    }
+}

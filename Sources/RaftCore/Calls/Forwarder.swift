@@ -1,0 +1,151 @@
+import RaftMembership
+
+/// Sends the commands of waiting calls to the leader, in order, and repeats them until they are applied (rule W6).
+struct Forwarder {
+    private let calls: ForwardedCalls
+    private let errors: CallErrors
+    private let observer: Observer
+    private let tally: ProposalTally
+    /// The leader that gets the commands, and its term; nil if none is known.
+    private var leader: Member?
+    private var term = Term.zero
+    /// The serial of the last command that was sent to this leader; zero if it must get all of them.
+    private var sent: UInt64 = 0
+    /// The highest serial that was sent to any leader. Later commands have certainly no effect (rule W8).
+    private var sentThrough: UInt64 = 0
+    /// The messages whose commands still wait. Their size is limited like that of other requests.
+    private var inflight = Inflight()
+    /// The time of the next check whether a message was lost; `distantFuture` if no call waits.
+    private(set) var nextCheck = Instant.distantFuture
+    /// The time between two checks in nanoseconds. It doubles while no command is applied.
+    private var interval: UInt64 = 0
+    /// The lowest serial that waited at the last check.
+    private var lowest: UInt64 = 0
+    /// The time of the last check that found progress, or began again.
+    private var lastChange = Instant.origin
+
+    init(_ calls: ForwardedCalls, errors: CallErrors, observer: Observer, tally: ProposalTally) {
+        self.calls = calls
+        self.errors = errors
+        self.observer = observer
+        self.tally = tally
+    }
+
+    /// Whether calls may wait.
+    var isActive: Bool { nextCheck != .distantFuture }
+
+    var count: Int { calls.count }
+
+    /// Adds calls in this order, or fails them if the leader takes no commands or too many wait already (rule W9).
+    mutating func add(_ proposals: some Sequence<Proposal>, _ engine: RaftEngine, at now: Instant) {
+        // Long enough for several elections.
+        let deadline = now + 30 * engine.options.electionTimeout.upperBound
+        // After one refusal all later commands are refused, also smaller ones, so that a batch has no gap.
+        var refusal = errors.leadersRefusal(engine)
+        for proposal in proposals {
+            if refusal == nil, !calls.add(proposal, of: engine.ownRun, until: deadline, engine.options) {
+                refusal = .tooManyCalls
+            }
+            if let refusal { tally.fail(proposal, refusal) } else if !isActive { nextCheck = now }
+        }
+    }
+
+    /// Ends the calls that cannot wait any longer, and decides from which command on the leader needs the others.
+    mutating func update(_ engine: RaftEngine, at now: Instant) {
+        endOverdue(engine, at: now)
+        guard calls.count > 0 else {
+            nextCheck = .distantFuture
+            return
+        }
+        follow(engine.leaderForCommands, in: engine.term, at: now, engine.options)
+    }
+
+    /// Begins again with the lowest command if the leader has changed, or if no command was applied since the last
+    /// check.
+    private mutating func follow(_ newLeader: Member?, in newTerm: Term, at now: Instant, _ options: EngineOptions) {
+        let isNew = leader != newLeader || term != newTerm
+        guard isNew || now >= nextCheck else { return }
+        let isStuck = !isNew && calls.lowest == lowest
+        // Large commands may only be slow, and copies would make a narrow link slower still (rule P9). They get the
+        // time that they need at 2 Mbit/s, but at most half of the time for which a caller waits.
+        let transit = min(UInt64(inflight.bytes) * 4000, 15 * options.electionTimeout.upperBound)
+        if isStuck, now < lastChange + transit {
+            nextCheck = now + interval
+            return
+        }
+        lastChange = now
+        if isNew || isStuck {
+            sent = 0
+            inflight.removeAll()
+        }
+        interval =
+            isStuck
+            ? min(2 * interval, 8 * options.electionTimeout.upperBound) : options.electionTimeout.lowerBound
+        (leader, term, lowest) = (newLeader, newTerm, calls.lowest)
+        nextCheck = now + interval
+    }
+
+    /// Returns the next commands for the leader; nil if there are none, or if enough are on their way.
+    mutating func nextMessage(_ engine: RaftEngine) -> Envelope? {
+        guard isActive, let leader, leader == engine.leader else { return nil }
+        let lowest = calls.lowest
+        inflight.acknowledge(through: LogIndex(lowest - 1))
+        guard inflight.count < engine.options.windowRequests, inflight.bytes < engine.options.windowBytes else {
+            return nil
+        }
+        let waiting = calls.calls(after: sent, maximumBytes: engine.options.maximumRequestBytes)
+        guard let last = waiting.last else { return nil }
+        var builder = EntryBatchBuilder(firstIndex: 1)
+        for call in waiting {
+            let position = ForwardedCall(run: engine.ownRun, serial: call.serial, lowestUnanswered: lowest)
+            builder.append(
+                .command, term: 1, extensions: EntryExtensions(forwarded: position).encode(),
+                payload: call.proposal.payload)
+        }
+        let message = ForwardedCommands(after: sent, entries: builder.finish())
+        inflight.add(lastIndex: LogIndex(last.serial), bytes: message.entries.byteCount)
+        sent = last.serial
+        observer.forwarded(waiting.count { $0.serial > sentThrough })
+        sentThrough = max(sentThrough, sent)
+        return Envelope(group: engine.group, from: engine.member, to: leader, message: .forwardedCommands(message))
+    }
+
+    // MARK: Errors
+
+    private func endOverdue(_ engine: RaftEngine, at now: Instant) {
+        if engine.halt != nil {
+            // This node does not apply the commands, but other nodes may (rule C11).
+            let error = errors.error(for: .halted, engine, at: now)
+            let message = "\(error.message); other nodes may apply the command"
+            return failAll(sent: RaftError(.unknown, message, leader: error.leader), unsent: error)
+        }
+        if engine.isRemoved {
+            let message = "this node was removed from the cluster before it applied the command"
+            return failAll(sent: RaftError(.unknown, message), unsent: .removed)
+        }
+        if let refusal = errors.leadersRefusal(engine) {
+            // A command that was sent may be in the log already, so it gets more time.
+            let first = engine.leadersObstacle(forTimeouts: 4) == nil ? sentThrough + 1 : 0
+            let message = "the command was sent before, and may yet be applied: \(refusal.message)"
+            fail(calls.take(from: first), sent: RaftError(.unknown, message, leader: refusal.leader), unsent: refusal)
+        }
+        var ended = calls.take { $0.deadline <= now }
+        if !engine.expectsLeader { ended += calls.take(from: sentThrough + 1) }
+        guard !ended.isEmpty else { return }
+        let error = errors.error(for: .notLeader(engine.leader), engine, at: now)
+        let message = "this node has not applied the command in time: it may yet be applied"
+        fail(ended, sent: RaftError(.unknown, message, leader: error.leader), unsent: error)
+    }
+
+    func failAll(sent: RaftError, unsent: RaftError) { fail(calls.take(), sent: sent, unsent: unsent) }
+
+    /// Ends calls with an error. The outcome of a command that was sent is unknown (rule W8).
+    private func fail(_ ended: [ForwardedCalls.Call], sent: RaftError, unsent: RaftError) {
+        for call in ended { tally.fail(call.proposal, call.serial <= sentThrough ? sent : unsent) }
+    }
+}
+
+extension RaftEngine {
+    /// The session in which this node forwards commands.
+    fileprivate var ownRun: MemberRun { MemberRun(member: member, start: hard.startCounter) }
+}

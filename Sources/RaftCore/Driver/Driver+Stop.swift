@@ -1,0 +1,67 @@
+import RaftMembership
+
+// Stops the node, after a failure or on request. All pending calls end then (rules W1, R3).
+extension Driver {
+    /// Requests an orderly stop of the node. Any thread may call this; `completion` runs when storage is closed.
+    package func requestStop(_ completion: @escaping @Sendable () -> Void) { mailbox.post(.stop(completion)) }
+
+    /// Drops the driver without a shutdown, like a crash of its process. For simulations, on the driver's queue.
+    package func discard() { mailbox.discard() }
+
+    /// Ends the queues of the parts, after the stop or instead of the start. Any thread may call this.
+    func stopQueues() {
+        applyQueue.stop()
+        host.storage.stopWatch()
+        snapshots.stop()
+    }
+
+    /// Stops the node after a failure. It still answers calls for its status, until it is shut down.
+    func fail(_ failure: NodeFailure) {
+        guard phase == .running else { return }
+        applyQueue.passEntries(&engine)
+        phase = .failed
+        observer.failed(failure)
+        // Keep only the effects from before the failure: all pending calls end below.
+        let ordered = engine.takeEffects()
+        engine.fail(because: failure.reason)
+        engine.effects = ordered
+        calls.close(after: failure)
+        onFailure(RaftError(failure.code, failure.reason))
+    }
+
+    func stop(_ completion: @escaping @Sendable () -> Void) {
+        guard phase != .stopped else { return completion() }
+        // Carry out all earlier effects first. Storage is closed after them.
+        repeat {
+            execute()
+            flushStorage()
+        } while !engine.effects.isEmpty
+        applyQueue.passEntries(&engine)
+        observer.publish(engine, load, at: now)
+        phase = .stopped
+        engine.fail(because: RaftError.shuttingDown.message)
+        // All pending calls end below.
+        engine.effects.removeAll()
+        observer.stopped()
+        calls.closeForShutdown()
+        snapshots.cancel()
+        // Close storage after the applier's last request: nothing uses storage then.
+        applyQueue.submit(.finish { [storage = host.storage] in storage.close(completion) }, &engine)
+    }
+
+    /// Ends the driver after its last turn, and answers the calls that have arrived meanwhile.
+    func end() {
+        let metrics = metrics(at: now)
+        observer.keep(final: metrics)
+        let left = mailbox.close()
+        for proposal in left.proposals { mailbox.tally.fail(proposal, .shuttingDown) }
+        for read in left.reads { read.fail(.shuttingDown) }
+        for (_, mail) in left.mail {
+            switch mail {
+            case .status(let completion): completion(metrics.status)
+            case .metrics(let completion): completion(metrics)
+            default: mail.refuse()
+            }
+        }
+    }
+}

@@ -1,0 +1,196 @@
+package import RaftMembership
+import RaftTracing
+
+/// The surroundings of a node: its name, clock, storage and network, and what it knows about its peers.
+///
+/// It receives what the transport delivers, and posts it to the driver.
+///
+/// `@unchecked Sendable`: only the driver's queue uses the variables. All other properties are constants.
+package final class NodeHost: @unchecked Sendable {
+    package let node: NodeID
+    package let clusterName: String
+    package let transport: any Transport
+    let environment: any RuntimeEnvironment
+    let storage: StorageAccess
+    let mailbox: Mailbox
+    let pulse: LivenessCounters
+    /// The current run of this node, and the last known runs of its peers (rule M10).
+    private let runs: PeerRuns
+    @exclusivity(unchecked) private(set) var directory: PeerDirectory
+    @exclusivity(unchecked) private(set) var addresses: AddressRepair
+    @exclusivity(unchecked) private var greetings: Greetings
+
+    init(
+        _ startup: NodeStartup, _ engine: RaftEngine, storage: any LogStorage, storageQueue: any SerialQueue,
+        transport: any Transport, environment: any RuntimeEnvironment
+    ) {
+        let mailbox = Mailbox(startup.options, on: environment.driverQueue)
+        node = startup.node
+        clusterName = startup.clusterName
+        pulse = startup.liveness
+        self.transport = transport
+        self.environment = environment
+        self.mailbox = mailbox
+        directory = PeerDirectory(ownClientAddresses: startup.options.clientAddresses, started: environment.now())
+        addresses = AddressRepair(
+            transport: transport, mailbox: mailbox, queue: environment.driverQueue, tracer: startup.tracer)
+        greetings = Greetings(engine.hard)
+        runs = PeerRuns(
+            own: ProcessRun(
+                startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
+                versions: engine.knownVersions))
+        self.storage = StorageAccess(
+            storage, on: storageQueue, environment, group: engine.group, options: startup.options, pulse: pulse,
+            report: { mailbox.post($0) })
+    }
+
+    /// Returns the identity with which the transport greets other nodes.
+    func identity(_ engine: RaftEngine) -> NodeIdentity {
+        NodeIdentity(
+            clusterName: clusterName, cluster: engine.hard.cluster, member: engine.member, groups: [engine.group],
+            clientAddresses: directory.ownClientAddresses)
+    }
+
+    /// Records a message of a peer, and returns whether the engine may get it.
+    func admits(_ envelope: Envelope, _ engine: inout RaftEngine, at now: Instant) -> Bool {
+        let sender = envelope.from.id
+        directory.heard(from: sender, at: now, isMember: engine.membership.slot(of: sender) != nil)
+        // A node that only claims to be the member would use up the serials of the real one (rule N6).
+        if case .forwardedCommands = envelope.message { return engine.hasReached(sender) }
+        return true
+    }
+
+    /// Does the periodic work of storage, and shows a new term to peers that connect once it is durable.
+    func endTurn(_ engine: inout RaftEngine, at now: Instant) {
+        if now >= storage.nextWatch { storage.lookAfterData(at: now, snapshot: engine.snapshots.newest?.id) }
+        guard engine.term != greetings.term, !engine.log.isHardStatePending else { return }
+        greetings.term = engine.term
+        runs.reached(engine.term)
+    }
+
+    // MARK: Peers
+
+    /// Handles news about a peer.
+    /// - Returns: The input that follows from it; nil if there is none.
+    func take(_ news: PeerNews, _ engine: RaftEngine, at now: Instant) throws(NodeFailure) -> Input? {
+        switch news {
+        case .connected(let id, let clientAddresses):
+            directory.connected(id, clientAddresses: clientAddresses)
+            addresses.connected(id)
+        case .disconnected(let id):
+            directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
+            addresses.disconnected(id)
+        case .greeted(let peer, let objection): return try greeted(by: peer, objection: objection, engine)
+        case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
+        case .configured(let configured): use(configured, engine, at: now)
+        case .addressCheck: addresses.check(engine, at: now)
+        case .found(let id, let address): return addresses.found(id, at: address, engine)
+        case .addressesRecorded: return addresses.nextChange(engine)
+        }
+        return nil
+    }
+
+    /// Also looks for members at these addresses from now on.
+    func use(_ configured: [NodeID: [String]], _ engine: RaftEngine, at now: Instant) {
+        addresses.configured = configured
+        guard !engine.membership.isEmpty else { return }
+        transport.updatePeers(peers(engine))
+        addresses.planCheck(engine, at: now)
+    }
+
+    /// Adapts the mark and the connections to a new configuration.
+    func membershipChanged(_ engine: RaftEngine) {
+        // A mark that is older than this node's identity is updated once the configuration contains this node.
+        if engine.membership.slot(of: engine.member) != nil { (storage.log as? MarkedStorage)?.adopt() }
+        transport.updatePeers(peers(engine))
+    }
+
+    /// Returns the peers to stay connected to: the members, or the nodes of a cluster that is being formed.
+    private func peers(_ engine: RaftEngine) -> [Peer] {
+        let own = engine.member.id
+        if let formation = engine.formation, engine.membership.isEmpty {
+            return formation.members.filter { $0.id != own }.map { Peer(id: $0.id, addresses: $0.addresses) }
+        }
+        // A removed node contacts no other node (rule M6), once it has handed over leadership (rule M4).
+        if engine.isRemoved, engine.role != .leader { return [] }
+        var peers = engine.membership.members.filter { $0.member.id != own }
+            .map { Peer(id: $0.member.id, addresses: $0.addresses) }
+        // Add nodes that are joining, and removed nodes that must still be informed.
+        for other in engine.nonMemberPeers {
+            if let at = peers.firstIndex(where: { $0.id == other.id }) {
+                // The next incarnation of a member, perhaps at another address.
+                for address in other.addresses where !peers[at].addresses.contains(address) {
+                    peers[at].addresses.append(address)
+                }
+            } else {
+                peers.append(Peer(id: other.id, addresses: other.addresses))
+            }
+        }
+        for at in peers.indices {
+            let known = peers[at].addresses
+            peers[at].alternatives = (addresses.configured[peers[at].id] ?? []).filter { !known.contains($0) }
+        }
+        return peers
+    }
+
+    // MARK: Lost data
+
+    /// Handles a member's answer to the greeting of this node. The member may remember a later state of this node than
+    /// the node has on disk (rule M10).
+    ///
+    /// A single objection may be wrong (rule N6). So this node does not participate until another member has accepted
+    /// it. When two members object, the node stops.
+    private func greeted(by peer: NodeID, objection: String?, _ engine: RaftEngine) throws(NodeFailure) -> Input? {
+        guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
+        greetings.record(peer, objects: objection != nil)
+        guard let reason = objection, greetings.objections > 1 else {
+            return greetings.isDoubted == engine.isDoubted ? nil : .doubted(greetings.isDoubted)
+        }
+        // The other members accept the node after its next start, with a new incarnation. Two nodes may run on copies
+        // of this data. Their nonces differ, and so do their next incarnations.
+        let incarnation = engine.member.incarnation.next(random: runs.own.nonce)
+        storage.writeLast(incarnation, of: engine.group, recovered: greetings.recoveredHardState)
+        throw NodeFailure(
+            "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); started again, it joins "
+                + "as incarnation \(incarnation), and the cluster takes it in as a learner", as: .nodeDisowned,
+            code: .amnesiac)
+    }
+}
+
+// Any thread.
+extension NodeHost: TransportReceiver {
+    package func received(one envelope: Envelope) { mailbox.post(envelope: envelope) }
+    package func received(_ envelopes: [Envelope]) { mailbox.post(envelopes: envelopes) }
+    package func connected(_ member: Member, clientAddresses: [String]) {
+        mailbox.post(.peer(.connected(member.id, clientAddresses: clientAddresses)))
+        mailbox.post(.input(.connected(member)))
+    }
+    package func disconnected(_ id: NodeID) {
+        mailbox.post(.peer(.disconnected(id)))
+        mailbox.post(.input(.disconnected(id)))
+    }
+    package func unreachable(_ id: NodeID, _ reason: String) { mailbox.post(.input(.unreachable(id, reason))) }
+    package func dialled(_ id: NodeID, at address: String?) { mailbox.post(.peer(.dialled(id, at: address))) }
+    package func receivedFromTheFuture(_ id: NodeID, in term: Term, _ reason: String) {
+        mailbox.post(.input(.futureMessage(id, term, reason)))
+    }
+
+    package var processRun: ProcessRun { runs.own }
+
+    package func objection(to member: Member, processRun: ProcessRun) -> String? {
+        runs.objection(to: member, processRun)
+    }
+
+    /// Returns the last run of `member` that this node has seen.
+    package func lastSeen(of member: Member) -> ProcessRun? { runs.lastSeen(of: member) }
+
+    package func reached(_ member: Member, processRun: ProcessRun) {
+        runs.remember(member, processRun)
+        mailbox.post(.peer(.greeted(by: member.id, objection: nil)))
+        mailbox.post(.input(.reached(member, processRun.versions)))
+    }
+
+    package func refusedAsAmnesiac(by peer: NodeID, _ reason: String) {
+        mailbox.post(.peer(.greeted(by: peer, objection: reason)))
+    }
+}

@@ -1,0 +1,258 @@
+package import RaftMembership
+import RaftTracing
+import Synchronization
+
+/// Everything that looks at a node and does not decide anything: counters, latencies, events, spans and subscribers.
+///
+/// The other parts report each fact here once.
+///
+/// `@unchecked Sendable`: only the driver's queue uses the variables. All other properties are constants.
+package final class Observer: @unchecked Sendable {
+    let tracer: RaftTracer
+    private let host: NodeHost
+    /// The open tracing spans; nil if spans are not recorded.
+    private let spans: OpenSpans?
+    /// The last metrics of a node that has stopped.
+    private let lastMetrics = Mutex<RaftMetrics?>(nil)
+    private let publishedMembership: Mutex<Membership>
+    /// A test hook that inspects the engine after each step. Set it before the node starts.
+    @exclusivity(unchecked) package var probe: (any EngineProbe)?
+    /// Whether `stepped` and `sends` have anything to do in this turn.
+    @exclusivity(unchecked) private(set) var isWatchingSteps = false
+    @exclusivity(unchecked) private(set) var subscribers = Subscribers()
+    @exclusivity(unchecked) private(set) var slowness = SlownessWatch()
+    @exclusivity(unchecked) private var steps: StepTracer
+    @exclusivity(unchecked) private var counters: Counters
+    @exclusivity(unchecked) private var latencies = LatencyTracker()
+    /// The reason why the node has stopped; nil while it runs.
+    @exclusivity(unchecked) private var failure: String?
+
+    init(_ engine: RaftEngine, on host: NodeHost, tracer: RaftTracer) {
+        self.tracer = tracer
+        self.host = host
+        spans = OpenSpans(tracer)
+        steps = StepTracer(tracer)
+        counters = Counters(applied: engine.appliedIndex)
+        publishedMembership = Mutex(engine.membership)
+    }
+
+    // MARK: Any thread
+
+    /// The configuration in effect, as far as this node knows.
+    package var membership: Membership { publishedMembership.withLock { $0 } }
+
+    /// The metrics with which the node has stopped; nil while it runs.
+    var finalMetrics: RaftMetrics? { lastMetrics.withLock { $0 } }
+
+    // MARK: Turns and steps
+
+    func beginTurn(_ engine: inout RaftEngine) {
+        steps.beginTurn(&engine)
+        isWatchingSteps = steps.isOn || probe != nil || spans != nil
+    }
+
+    /// - Parameter input: The input of the step; nil for proposals.
+    func stepped(_ engine: inout RaftEngine, after input: Input?) {
+        if failure == nil, case .received(let envelope) = input { spans?.receives(envelope) }
+        steps.stepped(engine, after: input)
+        if let probe { probe.stepped(engine, input) } else { engine.checkInvariants() }
+    }
+
+    /// Traces a message, and returns it with the trace context that goes with it.
+    func sends(_ envelope: Envelope) -> Envelope {
+        var envelope = envelope
+        if steps.isOn { steps.sent(envelope.message, to: envelope.to) }
+        if let trace = spans?.sends(envelope.message, to: envelope.to) { envelope.trace = trace }
+        return envelope
+    }
+
+    /// Publishes the state after the effects of a turn (rule W5).
+    @inline(__always)
+    func endTurn(_ engine: inout RaftEngine, load: @autoclosure () -> NodeLoad, at now: Instant) {
+        let hasLease = engine.leaseEnd > now
+        if hasLease != steps.hasLease { steps.leaseChanged(to: hasLease, engine) }
+        spans?.follow(engine)
+        if !subscribers.isEmpty { publish(engine, load(), at: now) }
+    }
+
+    /// Records the facts in an input, before the engine gets it.
+    func willTake(_ input: Input, at now: Instant) {
+        switch input {
+        case .applied(let index): applied(through: index, at: now)
+        case .snapshotTaken(let order, let result): spans?.snapshotEnded(order, result.failure)
+        case .snapshotRead(let bytes, _, _, _): counters.snapshots.sentBytes &+= UInt64(bytes?.count ?? 0)
+        case .disconnected(let id): spans?.disconnected(id)
+        default: break
+        }
+    }
+
+    /// Records the facts in an effect of the engine, before it is carried out.
+    func willCarryOut(_ effect: Effect, _ engine: inout RaftEngine) {
+        switch effect {
+        case .trace(let event):
+            if case .voteLate(let peer, let nanoseconds) = event { slowness.answered(by: peer, after: nanoseconds) }
+            counters.note(event)
+            event.trace(to: tracer, engine)
+            spans?.note(event, engine)
+        case .roundTrip(let peer, let nanoseconds):
+            counters.roundTrip(nanoseconds, to: peer)
+            slowness.answered(by: peer, after: nanoseconds)
+        case .membershipChanged:
+            publishedMembership.withLock { $0 = engine.membership }
+            counters.keepRoundTrips(of: engine.membership)
+        case .takeSnapshot(let order, let snapshot): spans?.snapshotBegan(order, snapshot)
+        case .receiveSnapshot(let snapshot, _, let bytes):
+            counters.snapshots.receivedBytes &+= UInt64(bytes.count)
+            spans?.receivesSnapshot(snapshot)
+        case .restore(let snapshot): counters.restores(through: snapshot.last.index)
+        default: break
+        }
+    }
+
+    // MARK: The way of a write
+
+    /// Records that this leader has appended proposals, from the index `first` on.
+    func appended(_ proposals: ArraySlice<Proposal>, from first: LogIndex, term: Term, at now: Instant) {
+        counters.accepted &+= UInt64(proposals.count)
+        latencies.appended(through: first + (proposals.count - 1), count: proposals.count, at: now)
+        if let spans, proposals.contains(where: { $0.trace != nil }) {
+            spans.appended(proposals, from: first, term: term)
+        }
+    }
+
+    /// Records that this follower has processed a traced request.
+    func appended(_ request: AppendEntries, of trace: TraceContext, _ engine: RaftEngine) {
+        if failure == nil { spans?.follows(request, of: trace, engine) }
+    }
+
+    /// Records that commands were sent to the leader for the first time.
+    func forwarded(_ count: Int) { counters.accepted &+= UInt64(count) }
+
+    func willWrite(_ batches: [StorageBatch]) {
+        if let probe { for batch in batches { probe.willPersist(batch) } }
+        for position in batches.indices { counters.persisted(batches[position].entries) }
+    }
+
+    /// Records a commit of storage's queue.
+    /// - Parameter order: The time when the oldest of its writes was requested.
+    func written(since order: Instant?, at now: Instant) { latencies.written(since: order, at: now) }
+
+    /// Records that `count` more entries are committed, up to `index`.
+    func committed(through index: LogIndex, count: Int, at now: Instant) {
+        counters.committed &+= UInt64(count)
+        latencies.committed(through: index, count: count, at: now)
+    }
+
+    func applied(through index: LogIndex, at now: Instant) {
+        latencies.applied(through: index, at: now)
+        counters.applied(through: index)
+    }
+
+    /// Records that `count` proposals, whose entries come after `index`, end with an unknown outcome.
+    func abandoned(_ count: Int, after index: LogIndex) {
+        latencies.abandoned(after: index)
+        guard count > 0 else { return }
+        tracer.notice(
+            .proposalsLost, "\(count) proposals lost their leader, or its disk: their outcome is unknown",
+            fields: [.count(count), .index(index.rawValue)])
+    }
+
+    // MARK: Reads and other calls
+
+    func readArrived(_ kind: ReadKind) { counters.read(kind) }
+
+    func readWaits(_ id: ReadID, trace: TraceContext?, at now: Instant) {
+        latencies.readRequested(id.rawValue, at: now)
+        if let trace { spans?.readRequested(id.rawValue, trace) }
+    }
+
+    func readConfirmed(_ id: ReadID, at now: Instant) {
+        latencies.readConfirmed(id.rawValue, at: now)
+        spans?.readEnded(id.rawValue)
+    }
+
+    /// - Parameter id: Nil for a read that has not waited for the engine.
+    func readFailed(_ id: ReadID?, _ error: RaftError) {
+        counters.reads.failed &+= 1
+        guard let id else { return }
+        latencies.readFailed(id.rawValue)
+        spans?.readEnded(id.rawValue, error.message)
+    }
+
+    func callBegan(_ id: CallID, trace: TraceContext?) {
+        if let trace { spans?.changeBegan(id, trace) }
+    }
+
+    func callEnded(_ id: CallID, _ error: RaftError?) { spans?.changeEnded(id, error?.message) }
+
+    // MARK: Slow parts
+
+    /// Records by how many nanoseconds the driver's timer was late.
+    func timerRang(late delay: UInt64) { slowness.timerRang(late: delay) }
+
+    /// Reports slow parts to the operator, about once a second (rule P10).
+    /// - Returns: The input that tells the engine the result; nil if no check is due.
+    func checkSlowness(_ engine: inout RaftEngine, at now: Instant) -> Input? {
+        guard now >= slowness.nextCheck, failure == nil else { return nil }
+        for finding in slowness.check(engine, latencies, bytes: counters.batchBytes.sum, at: now) {
+            finding.trace(to: tracer, on: host, engine.options)
+        }
+        latencies.mark()
+        return slowness.pace(at: now)
+    }
+
+    // MARK: Status, metrics and subscribers
+
+    func status(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) -> RaftStatus {
+        RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
+    }
+
+    func metrics(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) -> RaftMetrics {
+        let tally = host.mailbox.tally
+        return RaftMetrics(
+            status: status(engine, load, at: now), uptime: .nanoseconds(now - host.directory.started),
+            proposals: RaftMetrics.Proposals(
+                accepted: counters.accepted, rejected: tally.rejected, unknown: tally.unknown),
+            reads: counters.reads, elections: counters.elections, snapshots: counters.snapshots,
+            entriesCommitted: counters.committed, entriesApplied: counters.applied,
+            inboxDropped: host.mailbox.droppedMessages,
+            proposeToCommit: latencies.commits.histogram.copied(),
+            commitToApply: latencies.applications.histogram.copied(),
+            readConfirmation: latencies.confirmations.histogram.copied(),
+            storageCommit: host.storage.isInline ? .durations : host.storage.writer.durations,
+            batchEntries: counters.batchEntries.copied(), batchBytes: counters.batchBytes.copied(),
+            roundTrips: counters.roundTrips.map {
+                RaftMetrics.RoundTrips(peer: $0.peer, nanoseconds: $0.nanoseconds.copied())
+            },
+            transport: host.transport.counts)
+    }
+
+    func subscribe(_ subscriber: Subscriber, id: UInt64) { subscribers.add(subscriber, id: id) }
+
+    func unsubscribe(id: UInt64) { subscribers.remove(id: id) }
+
+    /// Sends the state to the subscribers.
+    func publish(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) {
+        let leadership = RaftLeadership(
+            term: engine.term, leader: host.directory.leaderHint(engine), role: RaftRole(engine))
+        subscribers.publish(engine, leadership) { status(engine, load, at: now) }
+    }
+
+    // MARK: The end
+
+    func failed(_ cause: NodeFailure) {
+        failure = cause.reason
+        tracer.critical(cause.event, "node \(host.node) stops: \(cause.reason)", fields: [.reason(cause.reason)])
+        spans?.endAll(cause.reason)
+    }
+
+    /// Ends all spans, streams and waits, because the node shuts down.
+    func stopped() {
+        failure = failure ?? RaftError.shuttingDown.message
+        spans?.endAll(RaftError.shuttingDown.message)
+        subscribers.finish()
+    }
+
+    /// Keeps the metrics for calls after the driver's last turn.
+    func keep(final metrics: RaftMetrics) { lastMetrics.withLock { $0 = metrics } }
+}
