@@ -78,7 +78,7 @@ struct OutputTests {
     @Test("The list of members names the entry of the configuration")
     func memberList() {
         let list = MemberListCommand.table(Samples.status)
-        #expect(list.hasSuffix("\nmembership 9@2\nmachine version 2\n"))
+        #expect(list.hasSuffix("\nmembership 9@2\nstate machine version 2\n"))
         var open = Samples.status
         open.isMembershipCommitted = false
         open.outdatedMembers = [2]
