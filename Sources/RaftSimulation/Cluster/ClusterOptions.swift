@@ -12,7 +12,7 @@ public struct ClusterOptions: Sendable {
     public var witnesses = 0
     /// Whether the cluster starts with a committed configuration. Otherwise pristine nodes are told to form one,
     /// without learners and witnesses.
-    package var isFormed = true
+    public var isFormed = true
     package var networkDelay: ClosedRange<UInt64> = 100_000...2_000_000
     package var loss: UInt64 = 0
     package var duplication: UInt64 = 0
