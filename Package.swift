@@ -143,7 +143,7 @@ let development: [Target] = [
     tests("RaftPlatformTests", ["RaftPlatform"]),
     tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
     tests("RaftSimulationTests", ["RaftProof", "TestHelpers"], exclude: ["Data"]),
-    tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting"]),
+    tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder"], packageAccess: false),
     tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftKeyValue
+import TestHelpers
 import Testing
 
 @Suite("The key-value formats")
@@ -150,7 +151,7 @@ struct KeyValueCodecTests {
         }
     }
 
-    @Test("Corrupted messages are decoded or refused, and never trap (N2)", arguments: UInt64(1)...8)
+    @Test("Corrupted messages are decoded or refused, and never trap (N2)", arguments: UInt64(1)...(isProving ? 8 : 1))
     func corruption(seed: UInt64) {
         var random = RandomNumbers(seed: seed)
         let samples =

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftKeyValue
@@ -98,7 +99,7 @@ struct KeyValueSnapshotTests {
 
     @Test(
         "Random bytes restore a state machine with these contents or are refused (V15)",
-        arguments: UInt64(1)...8)
+        arguments: UInt64(1)...(isProving ? 8 : 1))
     func fuzz(seed: UInt64) throws {
         var random = RandomNumbers(seed: seed)
         var machine = KeyValueMachine()

@@ -1,4 +1,5 @@
 import RaftCore
+import TestHelpers
 import Testing
 
 @testable import RaftKeyValue
@@ -17,9 +18,9 @@ struct PersistentTreeBuilderTests {
         node.isLeaf ? 1 : node.children.reduce(0) { $0 + leaves(under: $1) }
     }
 
-    @Test("The tree is valid and has as few leaves as possible, for every count up to 2,000")
+    @Test("The tree is valid and has as few leaves as possible, for every small count")
     func everyCount() throws {
-        for count in 0...2_000 {
+        for count in 0...(isProving ? 2_000 : 100) {
             let tree = Self.tree(of: count)
             try tree.checkInvariants()
             let leaves = max(1, (count + Tree.Node.capacity - 1) / Tree.Node.capacity)

@@ -1,13 +1,14 @@
 import Glibc
 import RaftCore
 import Synchronization
+import TestHelpers
 import Testing
 
 @testable import RaftKeyValue
 
 @Suite("The persistent tree")
 struct PersistentTreeTests {
-    @Test("Random writes have the same result as in a sorted dictionary", arguments: UInt64(1)...12)
+    @Test("Random writes have the same result as in a sorted dictionary", arguments: UInt64(1)...(isProving ? 12 : 1))
     func againstDictionary(seed: UInt64) throws {
         var random = RandomNumbers(seed: seed)
         var tree = PersistentTree<Int>()
@@ -40,16 +41,17 @@ struct PersistentTreeTests {
             default: keys.shuffled(using: &random)
             }
         }
+        let interval = isProving ? 37 : 397
         var tree = PersistentTree<Int>()
         for (step, key) in ordered(0..<4_000).enumerated() {
             tree.updateValue(-key, forKey: key)
-            if step % 37 == 0 { try tree.checkInvariants() }
+            if step % interval == 0 { try tree.checkInvariants() }
         }
         #expect(tree.map(\.key.number) == Array(0..<4_000))
         #expect(tree.count == 4_000)
         for (step, key) in ordered(0..<4_000).enumerated() {
             #expect(tree.removeValue(forKey: key) == -key)
-            if step % 37 == 0 { try tree.checkInvariants() }
+            if step % interval == 0 { try tree.checkInvariants() }
         }
         #expect(tree.isEmpty)
         #expect(Array(tree.map(\.key.number)) == [])
@@ -85,7 +87,7 @@ struct PersistentTreeTests {
         #expect(freed.state.withLock { $0.there } == 0)
     }
 
-    @Test("Later writes do not change earlier views", arguments: UInt64(1)...6)
+    @Test("Later writes do not change earlier views", arguments: UInt64(1)...(isProving ? 6 : 1))
     func views(seed: UInt64) throws {
         var random = RandomNumbers(seed: seed)
         var tree = PersistentTree<Int>()
@@ -161,7 +163,8 @@ struct PersistentTreeTests {
         }
     }
 
-    @Test("Keys of any bytes are found, and are in the order of their bytes", arguments: UInt64(1)...6)
+    @Test(
+        "Keys of any bytes are found, and are in the order of their bytes", arguments: UInt64(1)...(isProving ? 6 : 1))
     func byteOrder(seed: UInt64) throws {
         var random = RandomNumbers(seed: seed)
         let keys = variedKeys(800, &random)

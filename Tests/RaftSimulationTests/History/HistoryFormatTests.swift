@@ -1,6 +1,7 @@
 import RaftProof
 import RaftSimulation
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("The format of histories")
@@ -157,7 +158,7 @@ struct HistoryFormatTests {
         #expect("plain".historyBytes == Array("plain".utf8))
     }
 
-    @Test("Hostile input is refused or read, but never traps", arguments: 0..<40)
+    @Test("Hostile input is refused or read, but never traps", arguments: 0..<(isProving ? 40 : 4) as Range<UInt64>)
     func fuzz(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let pieces = [

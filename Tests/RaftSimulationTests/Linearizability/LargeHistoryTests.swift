@@ -1,8 +1,9 @@
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
 
-@Suite("The linearizability checker on 20,000 operations by 50 clients")
+@Suite("The linearizability checker on 20,000 operations by 50 clients", .enabled(if: isProving))
 struct LargeHistoryTests {
     private static func sample(keys: Int, values: Int? = nil, swaps: UInt64 = 150) -> SampleHistory {
         var sample = SampleHistory()

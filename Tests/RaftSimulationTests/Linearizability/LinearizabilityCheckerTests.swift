@@ -1,4 +1,5 @@
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
@@ -21,7 +22,9 @@ struct LinearizabilityCheckerTests {
         LinearizabilityChecker().check(operations, initial: initial)
     }
 
-    @Test("It agrees with a search of every order, on thousands of small histories", arguments: 0..<20)
+    @Test(
+        "It agrees with a search of every order, on thousands of small histories",
+        arguments: 0..<(isProving ? 20 : 2) as Range<UInt64>)
     func agreesWithExhaustiveSearch(block: UInt64) {
         var verdicts = [0, 0]
         for offset in 0..<500 {
@@ -47,7 +50,8 @@ struct LinearizabilityCheckerTests {
     }
 
     @Test(
-        "It agrees with the plain search on larger histories, unchanged and with one changed answer", arguments: 0..<20)
+        "It agrees with the plain search on larger histories, unchanged and with one changed answer",
+        arguments: 0..<(isProving ? 20 : 2) as Range<UInt64>)
     func agreesWithPlainSearch(block: UInt64) {
         var violations = 0
         for offset in 0..<20 {

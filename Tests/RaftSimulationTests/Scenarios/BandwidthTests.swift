@@ -1,6 +1,7 @@
 import RaftCore
 import RaftMembership
 import RaftProof
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
@@ -44,7 +45,9 @@ struct BandwidthTests {
         }
     }
 
-    @Test("Each large entry crosses a narrow link once, and the leader stays (P6, P9)", arguments: [1, 2] as [UInt64])
+    @Test(
+        "Each large entry crosses a narrow link once, and the leader stays (P6, P9)",
+        arguments: 1...(isProving ? 2 : 1) as ClosedRange<UInt64>)
     func entries(seed: UInt64) throws {
         let bench = try Bench(seed: seed)
         let term = bench.leader.seen.term
@@ -59,7 +62,8 @@ struct BandwidthTests {
     }
 
     @Test(
-        "A follower catches up at the speed of its link, from the log or by a snapshot (P9, S6)", arguments: [0, 4])
+        "A follower catches up at the speed of its link, from the log or by a snapshot (P9, S6)",
+        arguments: isProving ? [0, 4] : [4])
     func catchingUp(snapshotEntries: Int) throws {
         var raft = RaftOptions()
         raft.snapshotEntries = snapshotEntries

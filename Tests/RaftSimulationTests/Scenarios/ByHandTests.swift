@@ -2,6 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftProof
 import RaftSimulation
+import TestHelpers
 import Testing
 
 /// Single scenarios on a simulated cluster that the test controls. All properties are checked after each step.
@@ -32,7 +33,7 @@ struct ByHandTests {
 
     @Test(
         "The leader stays the leader if it and one of two followers do not reach each other (V10)",
-        arguments: 1...10 as ClosedRange<UInt64>)
+        arguments: 1...(isProving ? 10 : 2) as ClosedRange<UInt64>)
     func partedFromTheLeader(seed: UInt64) async throws { try await Self.partedFromTheLeader(seed, ClusterOptions()) }
 
     /// Tests a cluster without load. The follower that does not hear from the leader fulfils all conditions for an
@@ -54,7 +55,7 @@ struct ByHandTests {
 
     @Test(
         "If two of three nodes never reach each other, there is one election and no more (V10)",
-        arguments: 1...10 as ClosedRange<UInt64>)
+        arguments: 1...(isProving ? 10 : 2) as ClosedRange<UInt64>)
     func partedFromTheStart(seed: UInt64) async throws {
         let cluster = try SimulatedScenarioCluster(seed: seed, options: ClusterOptions())
         try await Self.part(1, from: 2, in: cluster)
@@ -122,7 +123,7 @@ struct ByHandTests {
 
     // MARK: Time
 
-    @Test("A cluster works for a hundred simulated days (K1)")
+    @Test("A cluster works for a hundred simulated days (K1)", .enabled(if: isProving))
     func hundredDays() async throws {
         var options = ClusterOptions()
         options.raft.heartbeatInterval = .seconds(15 * 60)
@@ -143,7 +144,7 @@ struct ByHandTests {
 
     @Test(
         "If a node is killed during a formation, there is one cluster, or none was reported as formed (M9)",
-        arguments: [1, 2, 3])
+        arguments: isProving ? [1, 2, 3] : [2])
     func killedWhileForming(node: NodeID) async throws {
         let effects = try await Self.killedWhileForming(node, ClusterOptions())
         #expect(effects > 20)

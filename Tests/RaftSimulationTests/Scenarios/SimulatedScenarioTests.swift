@@ -2,6 +2,7 @@ import RaftCore
 import RaftMembership
 import RaftProof
 import RaftSimulation
+import TestHelpers
 import Testing
 
 /// Runs every scenario in simulations with many seeds. All properties are checked after each step.
@@ -11,7 +12,7 @@ struct SimulatedScenarioTests {
         "Each scenario holds in simulations (§5.2, §5.4, §6, §7, §8, M3, M4, M6, M10, R1, S2, T1, V9, W1)",
         arguments: Scenario.all)
     func scenario(_ scenario: Scenario) async throws {
-        for seed in UInt64(1)...6 {
+        for seed in UInt64(1)...(isProving ? 6 : 1) {
             let report = try await scenario.simulate(seed: seed)
             #expect(report.answered > 100 && report.elections > 0, "seed \(seed): \(report)")
         }
@@ -19,7 +20,8 @@ struct SimulatedScenarioTests {
 
     @Test(
         "Each run of a seed gives the same history, bit for bit",
-        arguments: [Scenario.restartAllAtOnce, .partAndPauseTheLeader, .compactUnderLoad, .emptyOneDisk])
+        arguments: [Scenario.restartAllAtOnce]
+            + (isProving ? [.partAndPauseTheLeader, .compactUnderLoad, .emptyOneDisk] : []))
     func replay(_ scenario: Scenario) async throws {
         let first = try await run(scenario, seed: 21)
         let second = try await run(scenario, seed: 21)
@@ -38,13 +40,15 @@ struct SimulatedScenarioTests {
 
     @Test("A scenario fails in simulated time if the cluster cannot serve, and the failure names scenario and seed")
     func standstill() async throws {
+        let cluster = try SimulatedScenarioCluster(seed: 4, timeout: .seconds(2))
         let failure = await #expect(throws: ScenarioFailure.self) {
             try await Scenario("No node hears another") { run in
                 for source in run.nodes {
                     for target in run.others(than: source) { try await run.cluster.cut(from: source, to: target) }
                 }
-            }.simulate(seed: 4)
+            }.run(on: cluster, load: cluster.quietLoad)
         }
+        #expect(failure?.message.contains("serves at the end") == true, "\(String(describing: failure))")
         #expect(
             failure?.kind == .overdue && failure?.message.contains("seed: 4") == true, "\(String(describing: failure))")
         #expect(failure?.message.contains("No node hears another") == true)

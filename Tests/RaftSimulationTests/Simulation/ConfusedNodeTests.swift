@@ -1,4 +1,5 @@
 import RaftCore
+import TestHelpers
 import Testing
 
 @testable import RaftSimulation
@@ -31,7 +32,7 @@ struct ConfusedNodeTests {
 
     @Test(
         "Its messages have no lasting effect, and the cluster works while it is connected (N6, V15)",
-        arguments: [true, false], 1...3 as ClosedRange<UInt64>)
+        arguments: [true, false], 1...(isProving ? 3 : 1) as ClosedRange<UInt64>)
     func goesOn(isFormed: Bool, seed: UInt64) throws {
         let simulation = try simulation(seed: seed, isFormed: isFormed, seconds: 15)
         _ = try simulation.run()

@@ -3,6 +3,7 @@ import RaftMembership
 import RaftMemory
 import RaftSimulation
 import Synchronization
+import TestHelpers
 import Testing
 
 /// Simulates whole clusters with a user's own storage. Its files lose all data that was not synced.
@@ -15,7 +16,7 @@ struct OwnStorageTests {
 
     @Test(
         "A log file survives crashes in the middle of its commits (D1, D2, L7, M10)",
-        arguments: 1...12 as ClosedRange<UInt64>)
+        .enabled(if: isProving), arguments: 1...12 as ClosedRange<UInt64>)
     func logFile(seed: UInt64) throws {
         let simulation = try Simulation(
             SimulationPlan(seed: seed), workload: RegisterWorkload(keys: 2), requirements: .short,
@@ -24,7 +25,7 @@ struct OwnStorageTests {
         #expect(report.completedOperations >= SimulationRequirements.short.operations)
     }
 
-    @Test("Each run of a seed is the same with a custom storage")
+    @Test("Each run of a seed is the same with a custom storage", .enabled(if: isProving))
     func replay() throws {
         func fingerprint() throws -> UInt64 {
             try Simulation(
@@ -35,7 +36,9 @@ struct OwnStorageTests {
         #expect(try fingerprint() == fingerprint())
     }
 
-    @Test("The simulator detects a log file with a mistake (D1, D2)", arguments: Fault.allCases)
+    @Test(
+        "The simulator detects a log file with a mistake (D1, D2)", arguments: isProving ? Fault.allCases : [.notSynced]
+    )
     func faults(fault: Fault) throws {
         for seed in UInt64(1)...40 {
             let simulation = try Simulation(

@@ -2,6 +2,7 @@ import RaftCore
 import RaftCrashRecorder
 import RaftMemory
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("The conformance suite of storages", .serialized)
@@ -103,7 +104,7 @@ struct BrokenStorageTests {
         options.keepsReserve = fault == .reserveUsedUp
         let reserve = options.keepsReserve ? Self.reserve : 0
         let suite = StorageConformance(options: options) { try ToyStorage(in: $0, fault: fault, reserve: reserve) }
-        let report = await suite.check(only: suite.properties.names(through: property))
+        let report = await suite.check(only: isProving ? suite.properties.names(through: property) : [property.name])
         #expect(report.failures.map(\.property) == [property], "\(report)")
         #expect(report.failures.allSatisfy { !$0.history.isEmpty }, "\(report)")
     }
