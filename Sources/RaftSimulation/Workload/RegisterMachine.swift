@@ -10,7 +10,7 @@ public struct RegisterMachine: StateMachine {
     /// Whether the register was changed.
     public typealias Output = Bool
 
-    package private(set) var registers: [UInt8: UInt64] = [:]
+    public private(set) var registers: [UInt8: UInt64] = [:]
 
     public init() {}
 

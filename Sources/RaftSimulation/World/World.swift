@@ -1,4 +1,4 @@
-package import RaftCore
+import RaftCore
 
 /// Simulated time: the queue of future events and the first violation.
 ///
@@ -84,11 +84,11 @@ final class World {
 }
 
 /// A property that did not hold.
-package struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
+struct Violation: Error, Hashable, Sendable, CustomStringConvertible {
     /// The rule's id or the paper's name of the property.
-    package var property: String
-    package var what: String
-    package var at: Instant
+    var property: String
+    var what: String
+    var at: Instant
 
-    package var description: String { "\(property): \(what), at \(at.rawValue / 1000) µs" }
+    var description: String { "\(property): \(what), at \(at.rawValue / 1000) µs" }
 }

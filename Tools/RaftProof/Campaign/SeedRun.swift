@@ -21,17 +21,17 @@ package enum SeedRun {
     /// Runs a seed.
     /// - Throws: `SimulationFailure`.
     package static func run(
-        _ seed: UInt64, requirements: SimulationRequirements = .full, options: ClusterOptions? = nil,
+        _ seed: UInt64, requirements: SimulationRequirements = .full,
         mutation: Mutation? = nil, selection: Selection = .everything, trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
-        var plan = SimulationPlan(seed: seed, options: options, mayBesiege: true)
+        var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: true)
         #if TestBuild
             plan.cluster.raft.mutation = mutation
         #endif
         if requirements.isShort { plan.rest = nil }
         // In addition to the seeds' own faults. All other seeds stay the same.
-        if options == nil, seed % 4 == 2 { plan.addConfusedNode() }
-        if options == nil, seed % 8 == 0 { plan.addUpgrade() }
+        if seed % 4 == 2 { plan.addConfusedNode() }
+        if seed % 8 == 0 { plan.addUpgrade() }
         if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
         plan.end = selection.end
         let workload = RegisterWorkload(keys: 1 + Int(seed % 5))
