@@ -10,7 +10,7 @@ import Testing
 struct SimulatedScenarioTests {
     @Test(
         "Each scenario holds in simulations (§5.2, §5.4, §6, §7, §8, M3, M4, M6, M10, R1, S2, T1, V9, W1)",
-        arguments: Scenario.all)
+        arguments: isProving ? Scenario.all : [.partAndPauseTheLeader, .growAndShrink, .compactUnderLoad])
     func scenario(_ scenario: Scenario) async throws {
         for seed in UInt64(1)...(isProving ? 6 : 1) {
             let report = try await scenario.simulate(seed: seed)
