@@ -183,8 +183,7 @@ let package = Package(
         .trait(name: "Journald", description: "Writes trace records to journald; needs libsystemd."),
         .trait(
             name: "TestBuild",
-            description:
-                "Adds invariant checks, and switches that break one rule each. Never use it with real data."),
+            description: "Checks invariants also in release builds, and has the list of mutations. Only for our tests."),
         .trait(
             name: "TLS",
             description: "Encrypts TCP with mutual TLS; builds BoringSSL, which takes some minutes."),

@@ -218,7 +218,7 @@ struct SimulateCommand: ParsableCommand {
     private func replayCommand(_ seed: UInt64, _ selection: SeedRun.Selection) -> String {
         var command = "raft-check simulate --seed \(seed)"
         if short { command += " --short" }
-        if let mutation { command += " --mutation \(mutation.rawValue)" }
+        if let mutation { command += " --mutation \(mutation)" }
         if let faults = selection.faults {
             command += " --faults " + (faults.isEmpty ? "none" : faults.sorted().map { "\($0)" }.joined(separator: ","))
         }

@@ -23,9 +23,11 @@ package struct ModelChecker {
     /// - Throws: what building the root's logs throws; never for a root of the list.
     package init(_ options: ModelOptions) throws {
         var options = options
-        if let mutation = options.mutation, ModelMessage.rulesThatReviveMessages.contains(mutation) {
-            options.forgetsDeadMessages = false
-        }
+        #if TestBuild
+            if let mutation = options.mutation, ModelMessage.rulesThatReviveMessages.contains(mutation) {
+                options.forgetsDeadMessages = false
+            }
+        #endif
         self.options = options
         var tables = ModelTables(
             Renaming(

@@ -64,10 +64,12 @@ struct ModelMessage: Sendable {
         return progress.stream != stream
     }
 
-    static let rulesThatReviveMessages: [Mutation] = [
-        .countLateVotes, .acceptEarlierStream, .ignoreTermInReplies, .countVoteTwice, .raiseTermWithoutPersist,
-        .requestVotesBeforePersist,
-    ]
+    #if TestBuild
+        static let rulesThatReviveMessages: [Mutation] = [
+            .countLateVotes, .acceptEarlierStream, .ignoreTermInReplies, .countVoteTwice, .raiseTermWithoutPersist,
+            .requestVotesBeforePersist,
+        ]
+    #endif
 }
 
 extension ModelMessage {
