@@ -183,7 +183,7 @@ let package = Package(
         .trait(name: "Journald", description: "Writes trace records to journald; needs libsystemd."),
         .trait(
             name: "TestBuild",
-            description: "Checks invariants also in release builds, and has the list of mutations. Only for our tests."),
+            description: "Checks invariants also in release builds, and lists the mutations. For tests only."),
         .trait(
             name: "TLS",
             description: "Encrypts TCP with mutual TLS; builds BoringSSL, which takes some minutes."),

@@ -54,16 +54,17 @@ def read_table():
 
 
 def check_mutations(replacements):
-    """Checks that the table has a switch for each case of `Mutation`, and names no other mutation."""
+    """Checks that the table has a switch for each case of `Mutation`, and that the sources have none."""
     cases = re.findall(r"\w+", " ".join(re.findall(r"^ +case ((?:\w+,\s*)*\w+)", MUTATIONS.read_text(), re.M)))
-    # These switches have not moved to the table yet.
-    switched = {name for path in Path("Sources").rglob("*.swift")
-                for name in re.findall(r"(?:breaks\(|mutation == )\.(\w+)", path.read_text())}
+    switched = set()
     for replacement in replacements:
         switched |= set(replacement.mutations) & set(re.findall(r"\.(\w+)", "\n".join(replacement.new)))
         for name in replacement.mutations:
             if name not in cases + ["all"]:
                 replacement.fail(f"{name} is not a case of Mutation")
+    for path in sorted(Path("Sources").rglob("*.swift")):
+        for name in re.findall(r"\bbreaks\(\.(\w+)", path.read_text()):
+            failures.append(f"{path}: the switch of {name} is in the sources; move it to {TABLE}")
     failures.extend(f"{MUTATIONS}: {name} has no switch; add one in {TABLE}" for name in cases if name not in switched)
 
 

@@ -131,8 +131,8 @@
             return found
         }
 
-        /// Returns the positions of capital letters before a digit. No other function looks at every byte, so this one uses
-        /// only what is quick without optimisation.
+        /// Returns the positions of capital letters before a digit. No other function looks at every byte, so this one
+        /// uses only what is quick without optimisation.
         private static func candidates(in bytes: [UInt8]) -> [Int] {
             let (zero, nine, a, z) = (UInt8(ascii: "0"), UInt8(ascii: "9"), UInt8(ascii: "A"), UInt8(ascii: "Z"))
             return bytes.withUnsafeBytes { bytes -> [Int] in
@@ -155,8 +155,8 @@
 
         func line(of offset: Int) -> Int { bytes[..<offset].count { $0 == UInt8(ascii: "\n") } + 1 }
 
-        /// Whether `offset` is in Markdown, in a comment or in a string, judged by its line alone. In code, `T1` may be a
-        /// type.
+        /// Whether `offset` is in Markdown, in a comment or in a string, judged by its line alone. In code, `T1` may be
+        /// a type.
         func isText(at offset: Int) -> Bool {
             if path.hasSuffix(".md") { return true }
             let start = bytes[..<offset].lastIndex(of: UInt8(ascii: "\n")) ?? 0

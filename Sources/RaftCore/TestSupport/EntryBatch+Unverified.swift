@@ -13,7 +13,7 @@ extension EntryBatch {
     }
 
     #if TestBuild
-        /// Creates a batch of `count` entries of which only the lengths are checked, for the switch that breaks rule D3.
+        /// Creates a batch of `count` entries of which only the lengths are checked, to break rule D3.
         package init(unverified bytes: [UInt8], firstIndex: LogIndex, count: Int) throws(StorageError) {
             var offsets: [UInt32] = [0]
             let damage: StorageError? = bytes.withUnsafeBytes { buffer in

@@ -112,8 +112,8 @@
         }
 
         /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
-        /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers, disks
-        /// and witnesses.
+        /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers,
+        /// disks and witnesses.
         package var isSafety: Bool { "VLCSMRTDX".contains(rule.prefix(1)) }
     }
 #endif
