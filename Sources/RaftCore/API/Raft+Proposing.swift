@@ -7,8 +7,9 @@ extension Raft: Replicated {
     /// Proposes `command`, which every member then applies. Returns the output of this node's machine.
     ///
     /// Any member may be called. One that does not lead forwards the command to the leader, and returns when its own
-    /// machine has applied it (rules W6, W7). Cancelling the task does not end the call, because the command is already
-    /// being replicated.
+    /// machine has applied it (rules W6, W7). A leader that loses its leadership does the same if the next leader does
+    /// not have the command (rule W2). Cancelling the task does not end the call, because the command is already being
+    /// replicated.
     ///
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may yet be applied (rule W1).
     public func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
@@ -19,8 +20,8 @@ extension Raft: Replicated {
     /// state and must not take effect after another node has led.
     ///
     /// - Parameter term: The `term` of the status on which you decided.
-    /// - Throws: `RaftError` of code `termChanged` if the node is in another term, and `notLeader` if it does not lead.
-    ///   Nothing was appended then.
+    /// - Throws: `RaftError` of code `termChanged` if the node is in another term, or has lost the command with its
+    ///   leadership, and `notLeader` if it does not lead. The command is not applied then.
     public func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
         try await propose(command, fence: term)
     }
@@ -64,7 +65,7 @@ extension Raft: Replicated {
     /// single calls.
     ///
     /// Each command has its own outcome. If there is no room for all of them, the last ones are rejected as
-    /// *overloaded*. If leadership is lost, the last ones may be *unknown*. No command after a rejected one is applied.
+    /// *overloaded*. No command after a rejected one is applied.
     ///
     /// - Returns: An outcome for each command, in order.
     /// - Throws: `RaftError` if a command cannot be encoded or is too large. Nothing was proposed then.

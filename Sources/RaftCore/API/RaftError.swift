@@ -27,7 +27,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// The fate of a proposal that failed.
     public enum Outcome: Hashable, Sendable {
-        /// It was never appended to the log.
+        /// It is certainly never applied.
         case rejected
         /// It may or may not be applied, now or later.
         case unknown

@@ -86,6 +86,15 @@ struct CallErrors {
             code, "node \(hint.id) leads, but takes no commands from node \(host.node): \(reason)", leader: hint)
     }
 
+    /// Returns the error for a proposal whose entry is certainly lost, and that this node does not forward (rule W2).
+    func error(forLost proposal: Proposal, _ engine: RaftEngine, at now: Instant) -> RaftError {
+        if let term = proposal.fence { return .termChanged(from: term, to: engine.term) }
+        let cause = error(for: engine.isRemoved ? .removed : .notLeader(engine.leader), engine, at: now)
+        return RaftError(
+            cause.code, "the command was lost with the leadership, and is not applied; \(cause.message)",
+            leader: cause.leader)
+    }
+
     /// Returns the error for proposals whose outcome this node can no longer determine.
     func abandoned(_ engine: RaftEngine) -> RaftError {
         let disk = "the disk of node \(host.node)"
@@ -94,4 +103,15 @@ struct CallErrors {
             ? "leadership was lost" : engine.room.isFull ? "\(disk) was full" : "\(disk) did not finish a write"
         return RaftError(.unknown, "\(why) before the command was committed: it may or may not be applied")
     }
+}
+
+extension RaftError {
+    /// Returns the error for a proposal that may only be appended in an earlier term.
+    static func termChanged(from required: Term, to term: Term) -> RaftError {
+        RaftError(
+            .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
+    }
+
+    static let coveredBySnapshot = RaftError(
+        .unknown, "a snapshot from the next leader has replaced the command's entry: it may or may not be applied")
 }

@@ -65,6 +65,9 @@ final class ForwardedCalls: Sendable {
     /// The lowest serial that waits.
     var lowest: UInt64 { state.withLock { $0.lowest } }
 
+    /// The serial of the last call that was added.
+    var last: UInt64 { state.withLock { $0.next - 1 } }
+
     /// Adds a call with the next serial. Returns false if too many calls or too many bytes wait already.
     func add(_ proposal: Proposal, of run: MemberRun, until deadline: Instant, _ options: EngineOptions) -> Bool {
         state.withLock { state in

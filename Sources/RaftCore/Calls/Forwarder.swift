@@ -13,6 +13,8 @@ struct Forwarder {
     private var sent: UInt64 = 0
     /// The highest serial that was sent to any leader. Later commands have certainly no effect (rule W8).
     private var sentThrough: UInt64 = 0
+    /// The serial of the last command that this node had appended as a leader, and lost.
+    private var lostThrough: UInt64 = 0
     /// The messages whose commands still wait. Their size is limited like that of other requests.
     private var inflight = Inflight()
     /// The time of the next check whether a message was lost; `distantFuture` if no call waits.
@@ -38,8 +40,7 @@ struct Forwarder {
 
     /// Adds calls in this order, or fails them if the leader takes no commands or too many wait already (rule W9).
     mutating func add(_ proposals: some Sequence<Proposal>, _ engine: RaftEngine, at now: Instant) {
-        // Long enough for several elections.
-        let deadline = now + 30 * engine.options.electionTimeout.upperBound
+        let deadline = now + engine.options.longestWait
         // After one refusal all later commands are refused, also smaller ones, so that a batch has no gap.
         var refusal = errors.leadersRefusal(engine)
         for proposal in proposals {
@@ -48,6 +49,17 @@ struct Forwarder {
             }
             if let refusal { tally.fail(proposal, refusal) } else if !isActive { nextCheck = now }
         }
+    }
+
+    /// Whether lost commands are not sent yet. Newer calls must not overtake them.
+    var hasUnsentLost: Bool { lostThrough > sentThrough && calls.lowest <= lostThrough }
+
+    /// Adds calls whose entries were lost with this node's leadership, before all calls that are not sent yet.
+    mutating func insert(lost: [Proposal], _ engine: RaftEngine, at now: Instant) {
+        let newer = calls.take(from: sentThrough + 1).map(\.proposal)
+        add(lost, engine, at: now)
+        lostThrough = calls.last
+        add(newer, engine, at: now)
     }
 
     /// Ends the calls that cannot wait any longer, and decides from which command on the leader needs the others.
@@ -68,7 +80,7 @@ struct Forwarder {
         let isStuck = !isNew && calls.lowest == lowest
         // Large commands may only be slow, and copies would make a narrow link slower still (rule P9). They get the
         // time that they need at 2 Mbit/s, but at most half of the time for which a caller waits.
-        let transit = min(UInt64(inflight.bytes) * 4000, 15 * options.electionTimeout.upperBound)
+        let transit = min(UInt64(inflight.bytes) * 4000, options.longestWait / 2)
         if isStuck, now < lastChange + transit {
             nextCheck = now + interval
             return
@@ -105,7 +117,8 @@ struct Forwarder {
         let message = ForwardedCommands(after: sent, entries: builder.finish())
         inflight.add(lastIndex: LogIndex(last.serial), bytes: message.entries.byteCount)
         sent = last.serial
-        observer.forwarded(waiting.count { $0.serial > sentThrough })
+        // Lost commands were counted when they were appended.
+        observer.forwarded(waiting.count { $0.serial > max(sentThrough, lostThrough) })
         sentThrough = max(sentThrough, sent)
         return Envelope(group: engine.group, from: engine.member, to: leader, message: .forwardedCommands(message))
     }

@@ -11,7 +11,9 @@ final class PendingCalls {
     /// The maximum number of proposals, and of reads.
     private let limit: Int
     /// Proposals that go to another member, because this node does not lead.
-    @exclusivity(unchecked) var forwarder: Forwarder
+    @exclusivity(unchecked) private var forwarder: Forwarder
+    /// Proposals of an earlier leadership of this node.
+    @exclusivity(unchecked) private var undecided = UndecidedProposals()
     /// Reads that wait for confirmation by a quorum or by the leader.
     @exclusivity(unchecked) private var reads: [ReadID: MachineRead] = [:]
     @exclusivity(unchecked) private var lastRead = ReadID(rawValue: 0)
@@ -34,9 +36,13 @@ final class PendingCalls {
 
     var load: NodeLoad {
         NodeLoad(
-            proposals: applyQueue.waiters.count + forwarder.count, reads: reads.count, machine: applyQueue.count,
+            proposals: applyQueue.waiters.count + undecided.count + forwarder.count, reads: reads.count,
+            machine: applyQueue.count,
             bootstraps: administration.count { $0.call.code == .formation }, sessions: applyQueue.sessions.count)
     }
+
+    /// The time at which calls may have waited too long; `distantFuture` if none can.
+    var nextCheck: Instant { min(forwarder.nextCheck, undecided.nextCheck) }
 
     // MARK: Proposals
 
@@ -45,12 +51,13 @@ final class PendingCalls {
     func propose(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         if let refusal { return fail(proposals[...], refusal) }
         if proposals.contains(where: { $0.isSpecial || $0.version > 1 }) { prepare(&proposals, engine, at: now) }
-        let room = max(0, limit - applyQueue.waiters.count - applyQueue.backlog(&engine))
+        let room = max(0, limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine))
         if proposals.count > room {
             fail(proposals.dropFirst(room), .tooManyCalls)
             proposals.removeLast(proposals.count - room)
         }
-        if engine.forwardsCommands {
+        // While earlier proposals may have to be forwarded, newer ones wait behind them, also on a leader.
+        if engine.forwardsCommands || (!undecided.isEmpty || forwarder.hasUnsentLost) && engine.appliesSoon {
             forwarder.add(proposals.lazy.filter(\.isForwardable), engine, at: now)
             proposals.removeAll(where: \.isForwardable)
         }
@@ -85,11 +92,64 @@ final class PendingCalls {
         }
     }
 
-    /// Ends the proposals whose entries come after `index`. Their outcome is unknown (rule W2).
-    func abandon(after index: LogIndex, _ engine: RaftEngine) {
-        let lost = applyQueue.waiters.take(after: index)
-        observer.abandoned(lost.count, after: index)
-        for waiter in lost { tally.fail(waiter.proposal, errors.abandoned(engine)) }
+    // MARK: Proposals that depend on another leader
+
+    /// Keeps the proposals whose entries are not committed yet, until a later leader decides them (rule W2).
+    func leadershipEnded(_ engine: RaftEngine, at now: Instant) {
+        undecided.add(applyQueue.waiters.take(after: applyQueue.dueThrough), engine.options, at: now)
+    }
+
+    /// Decides the proposals of earlier leaderships, before the state machine gets the entries up to `index`.
+    @inline(__always)
+    func willApply(through index: LogIndex, _ engine: inout RaftEngine, at now: Instant) {
+        if !undecided.isEmpty { decide(through: index, engine, at: now) }
+    }
+
+    /// Ends the proposals whose entries the state machine skips, because it restores a snapshot.
+    func willRestore(through index: LogIndex, _ engine: RaftEngine, at now: Instant) {
+        giveUp(applyQueue.waiters.take(through: index).all.map(\.proposal), .coveredBySnapshot)
+        decide(through: applyQueue.dueThrough, engine, at: now)
+    }
+
+    private func decide(through index: LogIndex, _ engine: RaftEngine, at now: Instant) {
+        let decision = undecided.decide(through: index, after: applyQueue.dueThrough, in: engine.log)
+        let newer = applyQueue.waiters.take(after: applyQueue.dueThrough)
+        applyQueue.waiters.append(WaiterQueue(decision.committed + newer))
+        giveUp(decision.covered, .coveredBySnapshot)
+        var again: [Proposal] = []
+        for proposal in decision.lost {
+            if proposal.isForwardable, engine.appliesSoon {
+                again.append(proposal)
+            } else {
+                tally.fail(proposal, errors.error(forLost: proposal, engine, at: now))
+            }
+        }
+        if !again.isEmpty { forwarder.insert(lost: again, engine, at: now) }
+    }
+
+    /// Whether calls wait for another leader.
+    var awaitsLeader: Bool { nextCheck != .distantFuture }
+
+    /// Ends the calls that cannot wait for another leader any longer.
+    func endOverdue(_ engine: RaftEngine, at now: Instant) {
+        if now >= undecided.nextCheck { giveUp(undecided.takeOverdue(engine, at: now), errors.abandoned(engine)) }
+        forwarder.update(engine, at: now)
+    }
+
+    /// Returns the next message with commands for the leader; nil if there is none for now.
+    func nextForwarded(_ engine: RaftEngine) -> Envelope? { undecided.isEmpty ? forwarder.nextMessage(engine) : nil }
+
+    /// Ends all proposals that this node has appended. Their outcome is unknown (rules D4, D5).
+    func abandon(_ engine: RaftEngine) { giveUp(takeAllProposals(), errors.abandoned(engine)) }
+
+    private func takeAllProposals() -> [Proposal] {
+        undecided.takeAll() + applyQueue.waiters.take(after: .zero).map(\.proposal)
+    }
+
+    private func giveUp(_ proposals: [Proposal], _ error: RaftError) {
+        guard !proposals.isEmpty else { return }
+        observer.gaveUp(proposals.count, error)
+        fail(proposals[...], error)
     }
 
     private func fail(_ proposals: ArraySlice<Proposal>, _ error: RaftError) {
@@ -189,19 +249,11 @@ final class PendingCalls {
 
     private func close(unknown: RaftError, rejected: RaftError) {
         refusal = refusal ?? rejected
-        for waiter in applyQueue.waiters.take(after: .zero) { tally.fail(waiter.proposal, unknown) }
+        fail(takeAllProposals()[...], unknown)
         forwarder.failAll(sent: unknown, unsent: rejected)
         for (_, read) in reads.sorted(by: { $0.key.rawValue < $1.key.rawValue }) { fail(read, rejected) }
         reads = [:]
         for (_, call) in administration { call.completion(.failure(call.outlivesNode ? unknown : rejected)) }
         administration = []
-    }
-}
-
-extension RaftError {
-    /// Returns the error for a proposal that may only be appended in an earlier term.
-    static func termChanged(from required: Term, to term: Term) -> RaftError {
-        RaftError(
-            .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
     }
 }

@@ -67,7 +67,9 @@ extension Driver {
         case .identityChanged: host.transport.updateIdentity(identity)
 
         case .takeSnapshot(let order, let snapshot): snapshots.take(snapshot, order: order, &engine)
-        case .restore(let snapshot): do { try snapshots.restore(snapshot, &engine) } catch { fail(error) }
+        case .restore(let snapshot):
+            calls.willRestore(through: snapshot.last.index, engine, at: now)
+            do { try snapshots.restore(snapshot, &engine) } catch { fail(error) }
         case .openSnapshot(let snapshot): snapshots.open(snapshot.id)
         case .readSnapshot(let snapshot, let offset, let count, let peer, let stream):
             snapshots.carry(.read(snapshot, offset: offset, count: count, peer: peer, stream: stream))
@@ -75,9 +77,11 @@ extension Driver {
             snapshots.carry(.receive(snapshot, offset: offset, bytes))
         case .dropReceived: snapshots.carry(.drop)
 
-        case .abandon(let index): calls.abandon(after: index, engine)
+        case .leadershipEnded: calls.leadershipEnded(engine, at: now)
+        case .abandon: calls.abandon(engine)
         case .readReady(let id, let proof): calls.confirmRead(id, by: proof, &engine, at: now)
-        case .readFailed(let id, let why): if let input = calls.rejectRead(id, because: why, &engine, at: now) { step(input) }
+        case .readFailed(let id, let why):
+            if let input = calls.rejectRead(id, because: why, &engine, at: now) { step(input) }
         case .callEnded(AddressRepair.call, _): mailbox.post(.peer(.addressesRecorded))
         case .callEnded(let id, let outcome): calls.end(id, with: outcome, engine, at: now)
 

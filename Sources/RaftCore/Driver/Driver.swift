@@ -108,12 +108,12 @@ package final class Driver: Job, @unchecked Sendable {
                 observer.applied(through: index, at: now)
                 step(.applied(through: index))
             }
-            if calls.forwarder.isActive { forwardCommands() }
+            if calls.awaitsLeader { forwardCommands() }
         } while !engine.effects.isEmpty
         host.transport.flush()
         if phase != .stopped {
             host.endTurn(&engine, at: now)
-            alarm.set(min(min(engine.nextDeadline, calls.forwarder.nextCheck), host.storage.nextAlarm))
+            alarm.set(min(min(engine.nextDeadline, calls.nextCheck), host.storage.nextAlarm))
         }
         snapshots.closeUnused(&engine)
         applyQueue.gate.publish(engine.leaseEnd)
@@ -190,6 +190,7 @@ package final class Driver: Job, @unchecked Sendable {
                     continue
                 }
                 observer.committed(through: index, count: max(0, index - applyQueue.dueThrough), at: now)
+                calls.willApply(through: index, &engine, at: now)
                 applyQueue.commit(through: index, &engine)
             }
             sendMessages()
@@ -234,8 +235,8 @@ package final class Driver: Job, @unchecked Sendable {
 
     /// Sends the commands of waiting calls to the leader.
     private func forwardCommands() {
-        calls.forwarder.update(engine, at: now)
-        while let envelope = calls.forwarder.nextMessage(engine) {
+        calls.endOverdue(engine, at: now)
+        while let envelope = calls.nextForwarded(engine) {
             // This node may lead by now. Its calls keep their session, because earlier copies may be on their way.
             if envelope.to == engine.member { step(.received(envelope)) } else { send(envelope) }
         }

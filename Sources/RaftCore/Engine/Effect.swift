@@ -24,8 +24,10 @@ package enum Effect: Sendable {
     indirect case restore(Snapshot)
     /// Apply the entries up to this index to the state machine. Answered with `Input.applied`.
     case apply(through: LogIndex)
-    /// End the calls that wait for entries after this index. Their outcome is unknown (rule W2).
-    case abandon(after: LogIndex)
+    /// This node no longer leads. A later leader may still commit the entries of its proposals (rule W2).
+    case leadershipEnded
+    /// End all proposals that wait, because this node cannot learn their outcome in time (rules D4, D5).
+    case abandon
     /// Execute this read after everything that was ordered to be applied so far. Some proofs must be checked again
     /// after the read was executed.
     case readReady(ReadID, ReadProof)

@@ -243,7 +243,7 @@ package struct RaftEngine: Hashable, Sendable {
         if now >= times.transfers { transfersDeadlineReached() }
         if now >= times.waiters {
             times.waiters = .distantFuture
-            effects.append(.abandon(after: .zero))
+            effects.append(.abandon)
         }
         if now >= times.followerReads { followerReadsDeadlineReached() }
         if now >= times.heartbeat { heartbeatDeadlineReached() }
@@ -272,7 +272,7 @@ package struct RaftEngine: Hashable, Sendable {
         failReads(.fenced)
         endChange(.rejected(.fenced), orUnknown: "this node has stopped itself")
         if let handover { endHandover(handover, .rejected(.fenced)) }
-        effects.append(.abandon(after: .zero))
+        effects.append(.abandon)
         effects.append(.fence(reason))
     }
 

@@ -71,7 +71,8 @@ struct LatencyTracker {
         ordered.set(index.rawValue, at: now, count: count)
     }
 
-    mutating func abandoned(after index: LogIndex) { appended.drop(after: index.rawValue) }
+    /// Forgets the appended proposals, because this node will not commit them.
+    mutating func abandoned() { appended = Marks() }
 
     mutating func applied(through index: LogIndex, at now: Instant) {
         ordered.take(through: index.rawValue, at: now, into: &applications)
@@ -123,11 +124,6 @@ private struct Marks {
             durations.record(now - marks[head].at, times: marks[head].count)
             head += 1
         }
-        tidy()
-    }
-
-    mutating func drop(after position: UInt64) {
-        while marks.count > head, marks[marks.count - 1].position > position { marks.removeLast() }
         tidy()
     }
 

@@ -104,6 +104,7 @@ package final class Observer: @unchecked Sendable {
         case .receiveSnapshot(let snapshot, _, let bytes):
             counters.snapshots.receivedBytes &+= UInt64(bytes.count)
             spans?.receivesSnapshot(snapshot)
+        case .leadershipEnded, .abandon: latencies.abandoned()
         case .restore(let snapshot): counters.restores(through: snapshot.last.index)
         default: break
         }
@@ -148,13 +149,10 @@ package final class Observer: @unchecked Sendable {
         counters.applied(through: index)
     }
 
-    /// Records that `count` proposals, whose entries come after `index`, end with an unknown outcome.
-    func abandoned(_ count: Int, after index: LogIndex) {
-        latencies.abandoned(after: index)
-        guard count > 0 else { return }
+    /// Records that `count` appended proposals end with an unknown outcome.
+    func gaveUp(_ count: Int, _ error: RaftError) {
         tracer.notice(
-            .proposalsLost, "\(count) proposals lost their leader, or its disk: their outcome is unknown",
-            fields: [.count(count), .index(index.rawValue)])
+            .proposalsLost, "the outcome of \(count) proposals is unknown: \(error.message)", fields: [.count(count)])
     }
 
     // MARK: Reads and other calls

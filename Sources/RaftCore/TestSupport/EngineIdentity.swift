@@ -83,7 +83,6 @@ extension RaftEngine {
         }
         hasher.combine(election.campaign)
         hasher.combine(times.commitNotice == .distantFuture ? 0 : times.noticedCommit.rawValue + 1)
-        hasher.combine(times.waiters != .distantFuture)
         hasher.combine(times.lastLeaderContact != nil)
     }
 

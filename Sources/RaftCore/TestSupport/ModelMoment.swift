@@ -20,8 +20,6 @@ package enum ModelMoment: UInt8, CaseIterable, Sendable {
     case silence
     /// Idle peers must be told the commit index.
     case commitNotice
-    /// Proposals that are left from a lost leadership end as unknown.
-    case waiters
     /// A transfer of leadership has taken too long.
     case transfer
 
@@ -40,7 +38,6 @@ extension RaftEngine {
         let contact = isLate ? Instant.origin : now
         // Armed deadlines stay armed, and the others stay off.
         if times.commitNotice != .distantFuture { times.commitNotice = later }
-        if times.waiters != .distantFuture { times.waiters = later }
         if times.change != .distantFuture { times.change = later }
         if times.handover != .distantFuture { times.handover = later }
         times.election = .distantFuture
@@ -51,7 +48,6 @@ extension RaftEngine {
         case .election: times.election = now
         case .heartbeat, .probe, .silence: times.heartbeat = now
         case .commitNotice: times.commitNotice = now
-        case .waiters: times.waiters = now
         case .transfer: times.handover = now
         }
         // Promises depend on clocks alone, and only the safety of leases depends on them.
@@ -75,7 +71,6 @@ extension RaftEngine {
         case .heartbeat, .silence: role == .leader
         case .probe: role == .leader && progress.contains { $0.isProbing || $0.mode == .snapshot }
         case .commitNotice: role == .leader && times.commitNotice != .distantFuture
-        case .waiters: times.waiters != .distantFuture
         case .transfer: times.handover != .distantFuture
         }
     }

@@ -14,8 +14,8 @@ extension EventKind {
 
     @inlinable public static var proposalsLost: EventKind {
         EventKind(
-            "raft.proposals.lost", id: "4df61a01ba194c18834e284f635b1ace", level: .notice, fields: "count index",
-            "Proposals ended with an unknown outcome, because leadership changed.")
+            "raft.proposals.lost", id: "4df61a01ba194c18834e284f635b1ace", level: .notice, fields: "count",
+            "Proposals ended with an unknown outcome, because this node did not learn whether they were committed.")
     }
 
     @inlinable public static var logDamaged: EventKind {

@@ -80,8 +80,9 @@ final class DriverBench {
         ])
     }
 
-    /// Makes the node leader, with a committed entry of its term.
-    func lead() {
+    /// Makes the node leader.
+    /// - Parameter acknowledged: Whether an entry of its term gets committed.
+    func lead(acknowledged: Bool = true) {
         for _ in 0..<20 where engine.role == .follower { ring() }
         settle()
         guard engine.membership.voters.count > 1 else { return }
@@ -94,7 +95,7 @@ final class DriverBench {
                         isGranted: true)))
             settle()
         }
-        acknowledge()
+        if acknowledged { acknowledge() }
         _ = transport.take()
     }
 

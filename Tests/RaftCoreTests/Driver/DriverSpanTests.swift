@@ -73,7 +73,7 @@ struct DriverSpanTests {
         bench.receive(append(9, after: last), from: 3, trace: trace(2))
         bench.environment.driver.run()
         #expect(bench.engine.role == .follower && spans(2, .persist).isEmpty)
-        bench.driver.carryOut(.abandon(after: .zero))
+        bench.driver.carryOut(.abandon)
         #expect(spans(2, .persist).isEmpty && spans(1, .commit).isEmpty)
         bench.settle()
         #expect(spans(2, .persist).map(\.failure) == [nil])

@@ -112,40 +112,6 @@ struct DriverTests {
         #expect(bench.proposals.values == [1, 2])
     }
 
-    @Test("If leadership is lost, a proposal ends as unknown after a limited time (W1, W2)")
-    func leadershipLost() throws {
-        let bench = try DriverBench(TestEngine.three)
-        bench.lead()
-        bench.propose(1)
-        bench.settle()
-        bench.receive(.heartbeat(Heartbeat(term: 9, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
-        bench.settle()
-        #expect(bench.proposals.results.isEmpty)
-        let start = bench.environment.now()
-        while bench.proposals.results.isEmpty, bench.environment.now() - start < 10_000_000_000 { bench.ring() }
-        #expect(bench.proposals.errors.map(\.outcome) == [.unknown])
-    }
-
-    @Test("A proposal whose entry was replaced ends as unknown, not with the result of the other entry (W2, W3)")
-    func replaced() throws {
-        let bench = try DriverBench(TestEngine.three)
-        bench.lead()
-        bench.propose(1)
-        bench.settle()
-        let last = bench.engine.log.last
-        var builder = EntryBatchBuilder(firstIndex: last.index)
-        builder.append(.command, term: 9, payload: [77])
-        bench.receive(
-            .appendEntries(
-                AppendEntries(
-                    term: 9, stream: 1, sequence: 1,
-                    previous: LogID(term: last.term, index: last.index.previous), leaderCommit: last.index,
-                    entries: builder.finish())), from: 3)
-        bench.settle()
-        #expect(bench.proposals.errors.map(\.code) == [.unknown] && bench.proposals.values.isEmpty)
-        #expect(bench.engine.appliedIndex == last.index)
-    }
-
     @Test("The applier reports no success if the entry has another term than the proposal (W3)")
     func applierChecksTheTerm() throws {
         let serialQueue = ManualQueue()
@@ -257,7 +223,8 @@ struct DriverTests {
         let error = try #require(bench.proposals.errors.first)
         #expect(error.code == .notSupported && error.outcome == .rejected && bench.engine.log.last == last)
         #expect(
-            error.message == "the command needs version 2 of the state machine, and the cluster uses 1: nodes 1, 2 and 3 "
+            error.message
+                == "the command needs version 2 of the state machine, and the cluster uses 1: nodes 1, 2 and 3 "
                 + "have an older release, or no connection to this node")
     }
 

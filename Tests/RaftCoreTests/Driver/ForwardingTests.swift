@@ -383,7 +383,7 @@ extension ForwardedCommands {
 
 extension DriverBench {
     /// Hears from the leader of `term`.
-    fileprivate func hear(_ leader: UInt64 = 2, term: Term = 2, obstacle: ForwardingObstacle? = nil) {
+    func hear(_ leader: UInt64 = 2, term: Term = 2, obstacle: ForwardingObstacle? = nil) {
         let heartbeat = Heartbeat(term: term, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
         receive(.heartbeat(heartbeat), from: leader)
         settle()
@@ -409,7 +409,7 @@ extension DriverBench {
     }
 
     /// Returns the forwarded commands that were sent since the last call.
-    fileprivate func forwarded() -> [ForwardedCommands] {
+    func forwarded() -> [ForwardedCommands] {
         transport.take().compactMap { if case .forwardedCommands(let message) = $0 { message } else { nil } }
     }
 
@@ -425,7 +425,7 @@ extension DriverBench {
     }
 
     /// Gets the commands of a message as committed entries, as if a leader had appended them.
-    fileprivate func commit(_ message: ForwardedCommands, by leader: UInt64 = 2, term: Term = 2) {
+    func commit(_ message: ForwardedCommands, by leader: UInt64 = 2, term: Term = 2) {
         var builder = EntryBatchBuilder(firstIndex: engine.log.last.index.next)
         for position in 0..<message.entries.count {
             builder.append(

@@ -262,12 +262,12 @@ struct DiskFullTests {
     @Test("Proposals whose entries a full disk refused end as unknown, and the leader keeps leading (D4, W1)")
     func unknown() throws {
         var (leader, _) = try fullLeader([2, 3])
-        var abandoned: [LogIndex] = []
-        for _ in 0..<100 where abandoned.isEmpty {
-            abandoned = leader.deadline().abandoned
+        var abandons = false
+        for _ in 0..<100 where !abandons {
+            abandons = leader.deadline().abandons
             for peer: UInt64 in [2, 3] { leader.beat(peer, lacksRoom: true) }
         }
-        #expect(abandoned == [.zero] && leader.engine.role == .leader)
+        #expect(abandons && leader.engine.role == .leader)
         #expect(leader.engine.log.last.index == 3, "a leader keeps its entries")
     }
 

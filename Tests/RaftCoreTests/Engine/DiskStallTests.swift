@@ -19,10 +19,10 @@ struct DiskStallTests {
     @Test("A leader whose write does not finish hands over, steps down without a write, and ends calls as unknown (D5)")
     func stepsDown() throws {
         var leader = try hungLeader()
-        #expect(leader.lead(milliseconds: 1900).abandoned.isEmpty && leader.engine.role == .leader)
+        #expect(!leader.lead(milliseconds: 1900).abandons && leader.engine.role == .leader)
         let effects = leader.lead(milliseconds: 400)
         #expect(leader.engine.role == .follower)
-        #expect(effects.abandoned == [.zero])
+        #expect(effects.abandons)
         #expect(effects.successors == [2], "node 2 holds everything")
         #expect(leader.writes.count == 1, "it needs no write to step down")
     }
@@ -42,7 +42,7 @@ struct DiskStallTests {
     func slowDisk() throws {
         var leader = try hungLeader()
         for _ in 0..<5 {
-            #expect(leader.lead(milliseconds: 1900).abandoned.isEmpty)
+            #expect(!leader.lead(milliseconds: 1900).abandons)
             leader.persist()
             leader.propose([[1]])
         }

@@ -70,7 +70,7 @@ extension Effects {
         contents.compactMap { if case .readIndexReply(let reply) = $0 { reply } else { nil } }
     }
     var failedReads: [ReadID] { orders.compactMap { if case .readFailed(let id, _) = $0 { id } else { nil } } }
-    var abandoned: [LogIndex] { orders.compactMap { if case .abandon(let index) = $0 { index } else { nil } } }
+    var abandons: Bool { orders.contains { if case .abandon = $0 { true } else { false } } }
     var events: [EngineEvent] { orders.compactMap { if case .trace(let event) = $0 { event } else { nil } } }
     /// The nodes that are told to take over leadership.
     var successors: [NodeID] {

@@ -197,6 +197,6 @@ struct ElectionTests {
         #expect(effects.outcomes == [.rejected(.notLeader(nil))])
         #expect(leader.engine.leadership == Leadership() && leader.engine.role == .follower)
         // The next leader may commit the proposed command, so its call still waits.
-        #expect(effects.abandoned.isEmpty)
+        #expect(!effects.abandons)
     }
 }

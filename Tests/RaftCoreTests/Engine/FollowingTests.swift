@@ -25,7 +25,6 @@ struct FollowingTests {
         let effects = follower.receive(follower.append(3, after: Self.id(1, 1), [1, 1, 3]))
         #expect(effects.writes.last?.truncateAfter == 3)
         #expect(effects.writes.last?.entries.firstIndex == 4)
-        #expect(effects.abandoned == [3])
         #expect(follower.engine.log.last == Self.id(4, 3))
     }
 

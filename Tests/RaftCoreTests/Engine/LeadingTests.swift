@@ -280,27 +280,6 @@ struct LeadingTests {
         #expect(small.count == 6 && small.refusal == .overloaded)
     }
 
-    @Test("A truncation ends the proposals of the removed entries (W2)")
-    func truncationAbandons() throws {
-        var leader = try TestEngine()
-        leader.lead()
-        leader.propose([[1], [2]])
-        #expect(leader.receive(leader.append(3, after: Self.id(2, 2), [3]), from: 3).abandoned == [2])
-    }
-
-    @Test("After its leader steps down, a proposal waits a limited time for a commit, then ends as unknown (W2)")
-    func waitersAreBounded() throws {
-        var leader = try TestEngine()
-        leader.lead()
-        leader.propose([[1]])
-        let start = leader.now
-        var effects = leader.receive(leader.heartbeat(7), from: 3)
-        #expect(effects.abandoned.isEmpty)
-        repeat { effects = leader.deadline() } while effects.abandoned.isEmpty && leader.now - start < 5_000_000_000
-        #expect(effects.abandoned == [0])
-        #expect(leader.now - start <= 4 * 300_000_000)
-    }
-
     @Test("Entries that are no longer in memory are read from storage, and late results are ignored (P3, P4)")
     func entriesFromStorage() throws {
         var leader = try TestEngine(log: [1, 1, 1, 1])

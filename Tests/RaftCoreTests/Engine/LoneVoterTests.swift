@@ -22,24 +22,24 @@ struct LoneVoterTests {
         let term = leader.engine.term
         let effects = leader.lead(milliseconds: 2500)
         #expect(leader.engine.role == .leader && leader.engine.term == term)
-        #expect(effects.abandoned.isEmpty && effects.timeoutNows.isEmpty)
+        #expect(!effects.abandons && effects.timeoutNows.isEmpty)
         let stalls = effects.events.filter { if case .diskStalled(_, leadsOn: true) = $0 { true } else { false } }
         #expect(stalls.count == 1, "reported once, not with each heartbeat")
         // The command that waited for the disk is committed, and later no call ends as unknown.
         leader.persist()
         #expect(leader.engine.commitIndex == 3)
-        #expect(leader.lead(milliseconds: 20_000).abandoned.isEmpty && leader.engine.role == .leader)
+        #expect(!leader.lead(milliseconds: 20_000).abandons && leader.engine.role == .leader)
     }
 
     @Test("Calls wait for a hung disk for a limited time (D5, W1)")
     func callsEnd() throws {
         var leader = try hungLeader(of: [1])
-        #expect(leader.lead(milliseconds: 9_900).abandoned.isEmpty)
-        #expect(leader.lead(milliseconds: 300).abandoned == [.zero])
+        #expect(!leader.lead(milliseconds: 9_900).abandons)
+        #expect(leader.lead(milliseconds: 300).abandons)
         // Later calls wait for the same time.
         leader.propose([[2]])
-        #expect(leader.lead(milliseconds: 7_500).abandoned.isEmpty)
-        #expect(leader.lead(milliseconds: 600).abandoned == [.zero])
+        #expect(!leader.lead(milliseconds: 7_500).abandons)
+        #expect(leader.lead(milliseconds: 600).abandons)
         #expect(leader.engine.role == .leader)
     }
 

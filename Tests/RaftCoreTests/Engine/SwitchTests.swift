@@ -13,11 +13,12 @@
             (.joinTheDead, silent), (.sendEarlyToWitness, early), (.allowWitnessMajority, uncovered),
             (.believeUnasked, unasked), (.proposeTooEarly, tooEarly), (.raiseVersionEarly, raisedEarly),
             (.readHalted, halted), (.forgetCrashes, crashed), (.forwardFromAnywhere, hasty),
-            (.tellForwarderLater, told),
+            (.tellForwarderLater, told), (.forwardTruncated, LostLeadershipTests.survivesTruncation),
+            (.forwardCovered, LostLeadershipTests.staysUnknownUnderSnapshot),
         ]
 
         @Test(
-            "A rule holds, unless it is broken (C9, C10, C11, C12, L3, L11, L13, M7, N6, P5, Q1, W3, W9, W10, X1, X4)",
+            "A rule holds unless broken (C9, C10, C11, C12, L3, L11, L13, M7, N6, P5, Q1, W2, W3, W9, W10, X1, X4)",
             arguments: rules.indices)
         func caught(at position: Int) throws {
             let (rule, holds) = Self.rules[position]

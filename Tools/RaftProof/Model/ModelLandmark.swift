@@ -25,8 +25,6 @@ package enum ModelLandmark: Int, CaseIterable, Sendable {
     case loss
     case refusedVote
     case proposal
-    /// Proposals ended with an unknown outcome.
-    case abandoned
     case readAnswered
     case readFailed
     case amnesia

@@ -27,8 +27,6 @@ struct ModelGhost: Sendable {
     var granted: (term: Term, candidate: Int)?
     /// Reads in progress, each with the index that it must see.
     var reads: [(id: UInt64, sees: LogIndex)] = []
-    /// Proposals in progress.
-    var proposals: [LogID] = []
     /// Whether the disk lost a durable entry.
     var isAmnesiac = false
     /// Logs that were on its disk as a full member and have been cut since. Kept only if there are witnesses (rule
@@ -111,10 +109,6 @@ final class ModelServer: Sendable {
         for read in ghost.reads {
             hasher.combine(read.id)
             hasher.combine(read.sees.rawValue)
-        }
-        for proposal in ghost.proposals {
-            hasher.combine(proposal.term.rawValue)
-            hasher.combine(proposal.index.rawValue)
         }
         hasher.combine(ghost.isAmnesiac)
         hasher.combine(ghost.former.reduce(0) { $0 &+ Renaming.mix(logs.fingerprint(of: $1)) })

@@ -12,7 +12,6 @@ struct ModelTables: Sendable {
         var ledTerms: UInt64
         var term: UInt64
         var isLeader: Bool
-        var isWaiting: Bool
         var isAmnesiac: Bool
         var isRemoved: Bool
         var isWitness: Bool
@@ -76,7 +75,6 @@ struct ModelTables: Sendable {
         let engine = server.engine
         var armed: UInt16 = 0
         for moment in ModelMoment.allCases where engine.isArmed(moment) { armed |= 1 << moment.rawValue }
-        if server.ghost.proposals.isEmpty { armed &= ~(1 << ModelMoment.waiters.rawValue) }
         var errands: UInt8 = 0
         for errand in ModelErrand.allCases where server.errands.isDue(errand) { errands |= 1 << errand.rawValue }
         summaries.append(
@@ -84,7 +82,7 @@ struct ModelTables: Sendable {
                 disk: server.disk, memory: server.memory, committed: server.ghost.committed,
                 committedIndex: UInt32(logs.lastIndex(of: server.ghost.committed).rawValue),
                 ledTerms: server.ghost.ledTerms, term: engine.term.rawValue, isLeader: engine.role == .leader,
-                isWaiting: !server.ghost.proposals.isEmpty, isAmnesiac: server.ghost.isAmnesiac,
+                isAmnesiac: server.ghost.isAmnesiac,
                 isRemoved: engine.isRemoved, isWitness: server.isWitness,
                 covered: server.base?.held.log ?? .empty, errands: errands,
                 suspects: server.ghost.suspects, armed: armed, writes: UInt8(server.writes.count),

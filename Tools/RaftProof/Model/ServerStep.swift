@@ -66,7 +66,6 @@ struct ServerStep {
         landmarks.insert(ModelLandmarks(.proposal))
         let (count, refusal) = engine.propose([[payload]], at: engine.setClock(to: .recent))
         if (count == 0) != (refusal != nil) { fail("W1", "a proposal is not either accepted or refused") }
-        if count > 0 { ghost.proposals.append(engine.log.last) }
         carryOutEffects(&logs)
         finish(&logs)
     }
@@ -108,7 +107,6 @@ struct ServerStep {
         errands = ModelErrands()
         memory = disk
         ghost.reads = []
-        ghost.proposals = []
         // As `NodeStartup` does: all data is verified and the start is counted.
         hard.startCounter += 1
         do {
@@ -174,11 +172,6 @@ struct ServerStep {
                 let batch = logs.entries(of: disk, from: first, through: last)
                 answers.append(.entriesRead(batch, for: peer, stream: stream))
             case .apply(let index): apply(index, logs)
-            case .abandon(let index):
-                if ghost.proposals.contains(where: { $0.index > index }) {
-                    landmarks.insert(ModelLandmarks(.abandoned))
-                }
-                ghost.proposals.removeAll { $0.index > index }
             case .readReady(let id, _): endRead(id, isAnswered: true)
             case .readFailed(let id, _): endRead(id, isAnswered: false)
             case .fence(let reason) where !mayFence:
@@ -187,7 +180,7 @@ struct ServerStep {
             case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded:
                 carryOut(order, answers: &answers, logs)
             case .fence, .membershipChanged, .identityChanged,
-                .probeDisk, .roundTrip:
+                .probeDisk, .roundTrip, .leadershipEnded, .abandon:
                 break
             }
         }
@@ -230,7 +223,6 @@ struct ServerStep {
             return
         }
         applied = index
-        ghost.proposals.removeAll { $0.index <= index }
     }
 
     private mutating func endRead(_ id: ReadID, isAnswered: Bool) {

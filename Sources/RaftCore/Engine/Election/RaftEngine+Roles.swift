@@ -67,8 +67,8 @@ extension RaftEngine {
         times.commitNotice = .distantFuture
         // Removed nodes that do not know of their removal learn it from the next leader when they ask.
         effects.append(.membershipChanged)
-        // Proposals wait a while longer, because the next leader may commit them (rule W2).
-        times.waiters = now + 4 * options.electionTimeout.upperBound
+        times.waiters = .distantFuture
+        effects.append(.leadershipEnded)
     }
 
     mutating func change(role newRole: EngineRole, leader newLeader: Member?) {

@@ -179,7 +179,6 @@ extension RaftEngine {
             send(.timeoutNow(TimeoutNow(term: term, last: log.last)), to: peers[slot].member)
         }
         becomeFollower(of: nil)
-        times.waiters = .distantFuture
-        effects.append(.abandon(after: .zero))
+        effects.append(.abandon)
     }
 }

@@ -192,7 +192,6 @@ extension RaftEngine {
         effects.append(.trace(.truncated(after: index, lost: log.last.index - index)))
         log.truncate(after: index)
         following.truncate(after: index)
-        effects.append(.abandon(after: index))
         // A configuration ends when its entry is removed (rule M2).
         if effective.id.index > index {
             configurations.truncate(after: index, for: member)

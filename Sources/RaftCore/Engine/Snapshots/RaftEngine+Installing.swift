@@ -115,8 +115,6 @@ extension RaftEngine {
     private mutating func install(_ snapshot: Snapshot) {
         let base = max(log.base.index, log.damage?.base ?? .zero)
         let isWhole = replacesTail(by: snapshot.last)
-        // Calls that wait for entries covered by the snapshot will not learn their outcome (rule W2).
-        effects.append(.abandon(after: .zero))
         log.reset(to: snapshot)
         following.reset(to: snapshot.last.index)
         snapshots.newest = snapshot
