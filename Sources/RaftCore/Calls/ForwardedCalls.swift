@@ -1,3 +1,4 @@
+import DequeModule
 import RaftMembership
 import Synchronization
 
@@ -16,20 +17,18 @@ final class ForwardedCalls: Sendable {
     private struct State: Sendable {
         /// The run in which the commands are numbered; nil before the first call.
         var run: MemberRun?
-        /// The calls in the order of their serials, from `head` on; nil for a call that has ended.
-        var calls: [Call?] = []
-        var head = 0
-        /// The serial of the call at `head`.
+        /// The calls in the order of their serials; nil for a call that has ended.
+        var calls = Deque<Call?>()
+        /// The serial of the first call.
         var lowest: UInt64 = 1
         /// The size of the waiting commands in bytes.
         var bytes = 0
 
-        var count: Int { calls.count - head }
         /// The serial of the next call.
-        var next: UInt64 { lowest + UInt64(count) }
+        var next: UInt64 { lowest + UInt64(calls.count) }
 
         /// Returns the position of a serial from `lowest` to `next`.
-        func position(of serial: UInt64) -> Int { head + Int(serial - lowest) }
+        func position(of serial: UInt64) -> Int { Int(serial - lowest) }
 
         mutating func remove(at position: Int) -> Call? {
             guard let call = calls[position] else { return nil }
@@ -38,18 +37,11 @@ final class ForwardedCalls: Sendable {
             return call
         }
 
-        /// Moves `head` to the first call that waits. Frees the memory before it once it is half of the array.
+        /// Removes the ended calls before the first one that waits.
         mutating func dropEnded() {
-            while head < calls.count, calls[head] == nil {
-                head += 1
+            while !calls.isEmpty, calls[0] == nil {
+                calls.removeFirst()
                 lowest += 1
-            }
-            if head == calls.count {
-                calls.removeAll(keepingCapacity: true)
-                head = 0
-            } else if head > 64, head > calls.count / 2 {
-                calls.removeFirst(head)
-                head = 0
             }
         }
     }
@@ -60,7 +52,7 @@ final class ForwardedCalls: Sendable {
     var run: MemberRun? { state.withLock { $0.run } }
 
     /// The number of calls that wait, including some that have ended out of order.
-    var count: Int { state.withLock { $0.count } }
+    var count: Int { state.withLock { $0.calls.count } }
 
     /// The lowest serial that waits.
     var lowest: UInt64 { state.withLock { $0.lowest } }
@@ -72,7 +64,8 @@ final class ForwardedCalls: Sendable {
     func add(_ proposal: Proposal, of run: MemberRun, until deadline: Instant, _ options: EngineOptions) -> Bool {
         state.withLock { state in
             let bytes = state.bytes + proposal.entrySize
-            guard state.count < options.inboxCalls, state.bytes == 0 || bytes <= options.maximumUncommittedBytes else {
+            guard state.calls.count < options.inboxCalls, state.bytes == 0 || bytes <= options.maximumUncommittedBytes
+            else {
                 return false
             }
             state.run = run
