@@ -1,3 +1,4 @@
+import DequeModule
 import RaftMembership
 
 /// The measured durations of one kind of operation.
@@ -106,50 +107,28 @@ struct LatencyTracker {
 private struct Marks {
     private static let limit = 1024
 
-    private var marks: [(position: UInt64, at: Instant, count: Int)] = []
-    private var head = 0
+    private var marks = Deque<(position: UInt64, at: Instant, count: Int)>()
 
     /// Records the start time of the operations up to `position`.
     /// - Parameter count: the number of these operations.
     mutating func set(_ position: UInt64, at now: Instant, count: Int) {
-        if let last = marks.last, last.position >= position { return }
-        guard marks.count - head < Self.limit else { return }
+        guard marks.count < Self.limit, marks.isEmpty || marks[marks.count - 1].position < position else { return }
         marks.append((position, now, count))
     }
 
-    mutating func take(
-        through position: UInt64, at now: Instant, into durations: inout Durations
-    ) {
-        while head < marks.count, marks[head].position <= position {
-            durations.record(now - marks[head].at, times: marks[head].count)
-            head += 1
+    mutating func take(through position: UInt64, at now: Instant, into durations: inout Durations) {
+        while !marks.isEmpty, marks[0].position <= position {
+            let mark = marks.removeFirst()
+            durations.record(now - mark.at, times: mark.count)
         }
-        tidy()
     }
 
     /// Removes the mark at `position` and returns its time. Usually it is the first one, because reads are mostly
     /// answered in order.
     mutating func take(_ position: UInt64) -> Instant? {
-        var low = head
-        var high = marks.count
-        while low < high {
-            let middle = (low + high) / 2
-            if marks[middle].position < position { low = middle + 1 } else { high = middle }
-        }
-        guard low < marks.count, marks[low].position == position else { return nil }
-        let at = marks[low].at
-        if low == head { head += 1 } else { marks.remove(at: low) }
-        tidy()
-        return at
-    }
-
-    private mutating func tidy() {
-        if head == marks.count {
-            marks.clear()
-            head = 0
-        } else if head >= Self.limit {
-            marks.removeFirst(head)
-            head = 0
-        }
+        guard let last = marks.last, position <= last.position,
+            let found = marks.firstIndex(where: { $0.position >= position }), marks[found].position == position
+        else { return nil }
+        return marks.remove(at: found).at
     }
 }
