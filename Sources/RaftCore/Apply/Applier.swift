@@ -1,3 +1,4 @@
+import DequeModule
 import RaftMembership
 import RaftTracing
 import Synchronization

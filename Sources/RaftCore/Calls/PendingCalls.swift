@@ -1,3 +1,4 @@
+import DequeModule
 import RaftMembership
 
 /// The calls that wait for an outcome. This object admits them, and ends those that the state machine does not answer.
