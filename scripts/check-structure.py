@@ -45,8 +45,12 @@ def check_imports(target):
 
 
 def check_core():
-    """Checks that RaftCore calls no C library, and that the engine knows nothing of the code around it."""
+    """Checks that RaftCore calls no C library, and that neither the engine nor the driver's parts look outwards."""
     refuse("Sources/RaftCore", IMPORT, lambda m, _: m[1] in {"Glibc", "Dispatch"} and f"RaftCore must not import {m[1]}")
+    refuse("Sources/RaftCore", r"^extension Driver\b",
+           lambda _, file: file.parent.name != "Driver" and "only the folder Driver may extend Driver")
+    for part in ["Calls", "Apply", "Snapshots", "Observation", "Host"]:
+        refuse(f"Sources/RaftCore/{part}", r"\bDriver\b", lambda *_: "a part must not call the driver: post mail")
     for folder in ["Driver", "Calls", "Apply", "Snapshots", "Observation", "Host"]:
         text = "\n".join(code(file) for file in Path("Sources/RaftCore", folder).rglob("*.swift"))
         types = set(re.findall(r"^(?:(?:public|package|final) )*(?:struct|class|enum|protocol) (\w+)", text, re.M))
