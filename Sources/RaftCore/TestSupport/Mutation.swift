@@ -45,7 +45,7 @@
         case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
         case transferToFull, stayFull, writePastRefused
         // Proposals.
-        case forgetAbandonedProposals, succeedByIndex
+        case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
         case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
         // Client sessions.
         case applyRepeated, loseSessions, expireByLocalClock, executeExpired

@@ -76,7 +76,7 @@
             case .reportBeforeCommit: "D1"
             case .retryFailedSync: "D2"
             case .skipChecksums, .campaignDamaged, .voteByIntactLog, .repairByTruncation, .joinHistories: "D3"
-            case .forgetAbandonedProposals: "W2"
+            case .forgetAbandonedProposals, .forwardTruncated, .forwardCovered: "W2"
             case .succeedByIndex: "W3"
             case .applyForwardedAgain: "W6"
             case .answerOtherMembers: "W7"

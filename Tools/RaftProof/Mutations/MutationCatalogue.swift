@@ -27,8 +27,10 @@
             .mixCopies,
             // Not a safety rule: it limits work.
             .probeWithoutBackoff,
-            // A redundant check: truncated proposals were given up before.
+            // A redundant check: the state machine gets only proposals whose own entries are committed.
             .succeedByIndex,
+            // Needs the order of figure 8 while a caller waits.
+            .forwardTruncated,
             // Nodes that do not answer are only temporarily away here. No administrator acts while data is lost.
             .joinTheDead,
             // Callers only wait longer.
@@ -73,7 +75,7 @@
         /// Mutations that a test with the rule's id detects. These rules are about limited work, liveness and similar.
         package static let tested: [Mutation: String] = [
             .probeWithoutBackoff: "SwitchTests",
-            .succeedByIndex: "SwitchTests",
+            .succeedByIndex: "SwitchTests", .forwardTruncated: "SwitchTests", .forwardCovered: "SwitchTests",
             .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
             .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
         ]
