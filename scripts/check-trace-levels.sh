@@ -17,7 +17,7 @@ declare -A text=(
     [info]="took a snapshot at entry "
     [notice]="uncommitted entries after "
     [warning]="no longer reaches a quorum and stops leading term "
-    [error]="gives up leadership: its disk has not finished a write for "
+    [error]="steps down: its disk has not finished a write for "
 )
 # Events of the level critical only have short texts. The number of calls below includes them.
 levels=(trace debug info notice warning error)

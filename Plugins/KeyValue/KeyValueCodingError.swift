@@ -47,7 +47,7 @@ public struct KeyValueCodingError: Error, Hashable, Sendable, CustomStringConver
                 + "only version 1")
     }
 
-    static func unknownKind(_ kind: UInt8) -> KeyValueCodingError { malformed("is of the unknown kind \(kind)") }
+    static func unknownKind(_ kind: UInt8) -> KeyValueCodingError { malformed("has the unknown kind \(kind)") }
 
     static func malformed(_ why: String) -> KeyValueCodingError {
         KeyValueCodingError(code: .malformed, description: "the message \(why)")

@@ -196,7 +196,7 @@ extension BinarySource {
 
     func text(in range: Range<Int>) throws(BinaryCodingError) -> String {
         guard let text = String(validating: slice(range), as: UTF8.self) else {
-            throw .malformed("holds text that is not UTF-8", at: range.lowerBound)
+            throw .malformed("has text that is not UTF-8", at: range.lowerBound)
         }
         return text
     }

@@ -169,7 +169,7 @@ private struct MembershipDraft {
         let id = member.id
         guard id.rawValue != 0 else { throw MembershipChangeRefused(MembershipError.zeroID.description) }
         guard !records.contains(where: { $0.member.id == id }) else {
-            throw MembershipChangeRefused("node \(id) is a member already")
+            throw MembershipChangeRefused("node \(id) is already a member")
         }
         if let highest = origin.highestIncarnations.first(where: { $0.id == id }), highest > member {
             throw MembershipChangeRefused(

@@ -13,7 +13,7 @@ extension RealProcesses {
             let nonMember = try await cluster.raftctl(["member", "remove", "9"])
             #expect(nonMember.code == 4 && nonMember.complains(of: "node 9 is not a member"))
             let twice = try await cluster.raftctl(["member", "add", "2=unix:/tmp/none.sock"])
-            #expect(twice.code == 4 && twice.complains(of: "node 2 is a member already"))
+            #expect(twice.code == 4 && twice.complains(of: "node 2 is already a member"))
             let empty = try await cluster.raftctl(["member", "change"])
             #expect(empty.code == 64)
             let learner = try await cluster.raftctl(["transfer-leader", "8"])

@@ -103,7 +103,9 @@ extension RealProcesses {
                 let ran = try await cluster.raftctl(["member"] + arguments, at: [1])
                 #expect(ran.code == 0, "\(ran.error)")
             }
-            try await waitUntil("node 4 has stopped itself") { cluster.log(of: 4).contains("empty its data directory") }
+            try await waitUntil("node 4 stopped after an error") {
+                cluster.log(of: 4).contains("empty its data directory")
+            }
             #expect(try await cluster.process(4).waitForExit() == 70)
             // With an empty directory it rejoins in the role in which it was added, and stores the data of that role.
             try FileManager.default.moveItem(atPath: cluster.path("4"), toPath: cluster.path("4.former"))

@@ -53,7 +53,7 @@ struct MemoryAmnesiaTests {
     }
 
     @Test(
-        "If all nodes were emptied, a call to form a cluster fails at once, and says how to begin anew (M10)"
+        "If all nodes were emptied, a call to form a cluster fails at once, and says how to start as a new node (M10)"
     )
     func allEmptied() async throws {
         let network = MemoryNetwork()
@@ -74,7 +74,8 @@ struct MemoryAmnesiaTests {
             let nodes = try await startAll(emptied)
             for node in nodes {
                 let error = await #expect(throws: RaftError.self) { try await node.bootstrap(members) }
-                #expect(error?.code == .formation && error?.message.contains("to begin anew, remove") == true)
+                #expect(
+                    error?.code == .formation && error?.message.contains("to start as a new node, delete both") == true)
             }
             for node in nodes { await node.shutdown() }
         }
@@ -179,7 +180,7 @@ struct MemoryAmnesiaTests {
         let amnesiac = try await start(3, old, on: network)
         let end = await amnesiac.waitUntilStopped()
         #expect(end?.code == .amnesiac)
-        #expect(end?.message.contains("another run had that number") == true, "\(end?.message ?? "")")
+        #expect(end?.message.contains("another process had the same start number") == true, "\(end?.message ?? "")")
         try await write(7, through: Array(nodes[..<2]))
         let former = await amnesiac.status().member
         await amnesiac.shutdown()

@@ -41,8 +41,8 @@ struct WaitingTests {
         }
         #expect(late?.code == .timedOut)
         let message = late?.message ?? ""
-        #expect(message.hasPrefix("waited ") && message.contains(" for voters 1, 2; seen last: "), "\(message)")
-        #expect(message.contains("seen last: node 1 is follower in term 0, no leader"), "\(message)")
+        #expect(message.hasPrefix("waited ") && message.contains(" for voters 1, 2; last status: "), "\(message)")
+        #expect(message.contains("last status: node 1 is follower in term 0, no leader"), "\(message)")
         #expect(message.contains("no members yet"), "\(message)")
         let leader = await #expect(throws: RaftError.self) { try await node.waitForLeader(atMost: .milliseconds(1)) }
         #expect(leader?.code == .timedOut && leader?.message.contains("a leader") == true)
@@ -87,7 +87,7 @@ struct WaitingTests {
         _ = try? await node.propose(1)
         let error = await #expect(throws: RaftError.self) { try await waiting.value }
         #expect(error?.code == .stopped)
-        #expect(error?.message.contains("has stopped itself") == true, "\(error?.message ?? "")")
+        #expect(error?.message.contains("stopped after an error") == true, "\(error?.message ?? "")")
         // Waiting for the current state still works.
         try await node.wait(for: .role(.fenced))
         await node.shutdown()

@@ -45,7 +45,7 @@ struct CompactionTests {
         try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: index))])
     }
 
-    @Test("A large file that is mostly free is written anew, and the log goes on in the new one (D14)")
+    @Test("A large file that is mostly free is compacted, and the log continues in the new one (D14)")
     func shrinks() throws {
         let storage = try open()
         try storage.commit([StorageBatch(group: .first, hardState: hardState(3))])
@@ -65,7 +65,7 @@ struct CompactionTests {
         #expect(try LMDBInspection(directory: place.data).isIntact)
     }
 
-    @Test("A file is not written anew if it is small or in use, nor again soon (D14)")
+    @Test("A file is not compacted if it is small or in use, nor again soon (D14)")
     func rarely() throws {
         let storage = try open()
         defer { storage.close() }

@@ -79,7 +79,7 @@ struct EventKindTests {
         #expect(calls > EventKind.all.count)
     }
 
-    @Test("The guide and the journal's catalogue are up to date")
+    @Test("The guide and the catalogue for journald are up to date")
     func documents() throws {
         try GeneratedText(section: "events", of: "Sources/RaftTracing/Documentation.docc/Events.md")
             .expect(EventCatalogue.markdown)

@@ -63,14 +63,14 @@ struct MergedRecordingTests {
         two.add(.transferStarted, at: 40, .peer(1))
         two.steppedDown(41, term: 4)
         one.elected(42, term: 4)
-        one.add(.diskStalled, at: 50, .reason("a write is under way for 900 ms"))
+        one.add(.diskStalled, at: 50, .reason("a write has been pending for 900 ms"))
         one.steppedDown(50, term: 4)
         two.elected(60, term: 5)
         two.add(.commitAdvanced, at: 70, .index(9), .term(5))
         #expect(
             try leaderships([one.recording(), two.recording()]) == [
                 "2: 1 10-20 it no longer reached a quorum", "3: 2 30-41 it handed leadership over to node 1",
-                "4: 1 42-50 a write is under way for 900 ms", "5: 2 60-… it leads at the end of the recording",
+                "4: 1 42-50 a write has been pending for 900 ms", "5: 2 60-… it leads at the end of the recording",
             ])
     }
 

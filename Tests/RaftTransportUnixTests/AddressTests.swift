@@ -34,7 +34,7 @@ struct AddressTests {
         ])
     func controls(text: String, shown: String) {
         let error = #expect(throws: TransportError.self) { try RaftAddress(text) }
-        #expect(error?.message == "address “\(shown)” contains a control character: write it without")
+        #expect(error?.message == "address “\(shown)” contains a control character: remove it")
     }
 
     @Test(

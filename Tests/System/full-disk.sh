@@ -55,7 +55,7 @@ check_full() {
     check "$name: the node still runs" runs "$id"
     echo "    $(head -n 1 "$work/refusal")"
     check "$name: the node's status shows the full disk" eventually is_full "$id"
-    check "$name: the node's log shows the full disk" eventually grep -q 'takes no entries: its disk is full' "$work/$id.log"
+    check "$name: the node's log shows the full disk" eventually grep -q 'cannot store entries: its disk is full' "$work/$id.log"
     ask "$id" get "$(cat "$work"/acked.* | head -n 1 | cut -f 1)" >"$work/get" 2>&1
     check "$name: reads still work" test $? = 0
 }

@@ -1,6 +1,6 @@
 import RaftTracing
 
-/// The address of a node, for sockets: a path on this machine, or a host and a port.
+/// The address of a node, for sockets: a path on this host, or a host and a port.
 ///
 /// | text | meaning |
 /// |---|---|
@@ -98,7 +98,7 @@ public struct RaftAddress: Hashable, Sendable {
     /// forge other text there.
     package static func checkCharacters(of text: String) throws(TransportError) {
         guard text.unicodeScalars.contains(where: EscapedText.isUnsafe) else { return }
-        throw TransportError("address “\(EscapedText.line(text))” contains a control character: write it without")
+        throw TransportError("address “\(EscapedText.line(text))” contains a control character: remove it")
     }
 
     /// Returns this address with another port. An address without a port stays as it is.
@@ -114,13 +114,13 @@ public struct RaftAddress: Hashable, Sendable {
     }
 
     /// Whether it means every address of a host, as `tcp:0.0.0.0:7101` and `tcp:[::]:7101` do. A server can listen
-    /// there, but nothing can connect to it from another machine.
+    /// there, but nothing can connect to it from another host.
     package var isWildcard: Bool {
         guard case .tcp(let host, _) = kind else { return false }
         return host.utf8.allSatisfy { [UInt8(ascii: "0"), UInt8(ascii: "."), UInt8(ascii: ":")].contains($0) }
     }
 
-    /// Whether only processes on the same machine can connect to it over TCP, as with `tcp:127.0.0.1:7101`.
+    /// Whether only processes on the same host can connect to it over TCP, as with `tcp:127.0.0.1:7101`.
     package var isLoopback: Bool {
         guard case .tcp(let host, _) = kind else { return false }
         // 127.example.org is a name.

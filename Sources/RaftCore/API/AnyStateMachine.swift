@@ -1,5 +1,5 @@
-/// A state machine of any type whose commands and outputs are bytes. Daemons use it for the machine that their settings
-/// name.
+/// A state machine of any type whose commands and outputs are bytes. Daemons use it for the state machine that their
+/// settings name.
 public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
     private var machine: any StateMachine
 
@@ -18,7 +18,7 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
     }
 
     /// Answers an encoded query.
-    /// - Throws: `CommandRefused` for a query that cannot be decoded; or the error of the machine.
+    /// - Throws: `CommandRefused` for a query that cannot be decoded; or the error of the state machine.
     public func answer(_ query: [UInt8]) throws -> [UInt8] {
         var answer: [UInt8] = []
         try query.withUnsafeBytes { try machine.answer(encoded: $0, into: &answer) }

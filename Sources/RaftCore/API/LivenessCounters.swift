@@ -18,7 +18,7 @@ package final class LivenessCounters: Sendable {
     package var driver: UInt64 { driverCount.load(ordering: .relaxed) }
     /// Commits, reads for peers, and pings on the thread that writes to the disk.
     package var storage: UInt64 { storageCount.load(ordering: .relaxed) }
-    /// Entries that the machine applied, and pings that reached it.
+    /// Entries that the state machine applied, and pings that reached it.
     package var machine: UInt64 { machineCount.load(ordering: .relaxed) }
 
     package func recovered() { recoveryCount.wrappingAdd(1, ordering: .relaxed) }
@@ -33,7 +33,7 @@ extension Raft {
     /// The steps that the node's parts have counted.
     package var liveness: LivenessCounters { host.pulse }
 
-    /// Asks the driver, the storage thread and the machine's thread to count in `liveness` when they reach this
+    /// Asks the driver, the storage thread and the state machine's thread to count in `liveness` when they reach this
     /// request.
     ///
     /// Never blocks. May be called from any thread.

@@ -41,7 +41,9 @@ extension Raft {
     ) {
         do throws(RaftError) {
             if let call, !call.isPossible {
-                throw RaftError(.sessionExpired, "no session has command \(call.serial) after \(call.lowestUnanswered)")
+                throw RaftError(
+                    .sessionExpired,
+                    "invalid serial number \(call.serial) for the lowest unanswered command \(call.lowestUnanswered)")
             }
             host.mailbox.post(
                 proposal: CallbackProposal(

@@ -44,7 +44,7 @@ extension Raft {
 
     // MARK: Leadership
 
-    /// Transfers leadership to `target`, or to the voter with the highest priority that is up to date (D§3.10).
+    /// Hands leadership over to `target`, or to the voter with the highest priority that is up to date (D§3.10).
     ///
     /// Proposals are refused meanwhile, for at most an election timeout. If the target does not take over, this node
     /// continues to lead. The new leader keeps its leadership even if another voter has a higher priority, unless
@@ -72,7 +72,7 @@ extension Raft {
     /// node after its restart, if it has the highest priority. The call cannot be undone.
     public func announceShutdown() { host.mailbox.post(.input(.shutdownAnnounced)) }
 
-    /// Ends this node's leadership: transfers it to the best voter, or gives it up if none takes over in time.
+    /// Ends this node's leadership: hands it over to the best voter, or steps down if none takes over in time.
     ///
     /// - Returns: The new leader.
     /// - Throws: `RaftError`: `transferFailed` if no other node took over, although this one no longer leads;

@@ -4,14 +4,14 @@ import RaftTracing
 extension Raft: Replicated {
     // MARK: Proposing
 
-    /// Proposes `command`, which every member then applies. Returns the output of this node's machine.
+    /// Proposes `command`, which every member then applies. Returns the output of this node's state machine.
     ///
     /// Any member may be called. One that does not lead forwards the command to the leader, and returns when its own
-    /// machine has applied it (rules W6, W7). A leader that loses its leadership does the same if the next leader does
-    /// not have the command (rule W2). Cancelling the task does not end the call, because the command is already being
-    /// replicated.
+    /// state machine has applied it (rules W6, W7). A leader that loses its leadership does the same if the next leader
+    /// does not have the command (rule W2). Cancelling the task does not end the call, because the command is already
+    /// being replicated.
     ///
-    /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may yet be applied (rule W1).
+    /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
     public func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
         try await propose(command, fence: nil)
     }
@@ -113,7 +113,7 @@ extension Raft: Replicated {
         }
     }
 
-    /// Encodes a command, and returns it with the version of the machine that it needs (rule C9).
+    /// Encodes a command, and returns it with the version of the state machine that it needs (rule C9).
     func encode(_ command: Machine.Command) throws(RaftError) -> (payload: [UInt8], version: Int) {
         let payload = try Machine.payload(of: command)
         // The commands of a wrapper are bytes, which another program may have encoded.
@@ -131,7 +131,7 @@ extension Raft: Replicated {
     }
 
     /// Decodes a command on the caller's thread, so that the log never gets one that this node cannot decode (rule C9).
-    /// - Returns: The version of the machine that the command needs.
+    /// - Returns: The version of the state machine that the command needs.
     func check(_ payload: [UInt8]) throws(RaftError) -> Int {
         try checkSize(of: payload)
         do {

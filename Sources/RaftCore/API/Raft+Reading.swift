@@ -3,16 +3,16 @@ package import RaftTracing
 extension Raft {
     // MARK: Reading
 
-    /// Returns the machine's answer to `query`. The log is not written to.
+    /// Returns the state machine's answer to `query`. The log is not written to.
     ///
-    /// Any member may be called. It answers from its own machine. One that does not lead first asks the leader which
-    /// entries it must have applied (rule R7).
+    /// Any member may be called. It answers from its own state machine. One that does not lead first asks the leader
+    /// which entries it must have applied (rule R7).
     ///
     /// - Parameter guarantee: how fresh the state must be. By default it has every command that was acknowledged
     ///   before.
     /// - Throws: `RaftError`: `unconfirmed` when no leader has answered in time; `tooStale` when the node's state is
-    ///   older than allowed; `refused` when the machine refuses the query; `notLeader` on a witness, which has no
-    ///   machine.
+    ///   older than allowed; `refused` when the state machine refuses the query; `notLeader` on a witness, which has no
+    ///   state machine.
     public func query(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> Machine.Answer {
@@ -20,7 +20,7 @@ extension Raft {
         do { return try machine.answer(query) } catch { throw RaftError(.refused, "\(error)") }
     }
 
-    /// Passes a copy of the machine to `body`, and returns its result.
+    /// Passes a copy of the state machine to `body`, and returns its result.
     ///
     /// ```swift
     /// let total = try await raft.read { $0.total }
@@ -42,7 +42,7 @@ extension Raft {
         }
     }
 
-    /// Callback variant of ``read(_:_:)``. The callback runs on the driver's or the machine's queue, and must not
+    /// Callback variant of ``read(_:_:)``. The callback runs on the driver's or the state machine's queue, and must not
     /// block.
     /// - Parameter trace: The trace context of the caller.
     package func read(

@@ -48,7 +48,7 @@ extension Raft {
     /// - Throws: `StorageError`: `missing` when the node does not have it, or not any more.
     package func openBody(of snapshot: SnapshotID) throws -> any SnapshotReader {
         guard let store = host.storage.snapshots else {
-            throw StorageError(.missing, "this storage keeps no snapshots")
+            throw StorageError(.missing, "this storage does not support snapshots")
         }
         return try store.open(snapshot, of: .first)
     }

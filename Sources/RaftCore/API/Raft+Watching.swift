@@ -94,17 +94,18 @@ extension Raft {
                 throw RaftError(
                     .removed,
                     "waited for \(condition), but this node was removed from the cluster: ask a member, or have the "
-                        + "leader add this node again; seen last: \(status)")
+                        + "leader add this node again; last status: \(status)")
             }
             if condition.holds(status) { return status }
             last = status
-            // A node that has stopped itself never reaches the condition.
+            // A node that stopped after an error never reaches the condition.
             if status.failure != nil { break }
         }
-        let seen = last.map { "; seen last: \($0)" } ?? ""
+        let seen = last.map { "; last status: \($0)" } ?? ""
         if Task.isCancelled { throw RaftError(.cancelled, "the wait for \(condition) was cancelled\(seen)") }
         if let failure = last?.failure {
-            throw RaftError(.stopped, "waited for \(condition), but this node has stopped itself: \(failure)\(seen)")
+            throw RaftError(
+                .stopped, "waited for \(condition), but this node stopped after an error: \(failure)\(seen)")
         }
         guard let timeout, isOverdue.flag.load(ordering: .relaxed) else {
             throw RaftError(.stopped, "waited for \(condition), but the node was shut down\(seen)")

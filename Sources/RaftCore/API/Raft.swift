@@ -19,9 +19,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package let host: NodeHost
     let tracer: RaftTracer
     let maximumCommandBytes: Int
-    /// The versions of the machine that this program knows.
+    /// The versions of the state machine that this program knows.
     let release: MachineRelease
-    /// Whether the machine passes everything on to another one, and its commands are bytes.
+    /// Whether the state machine passes everything on to another one, and its commands are bytes.
     let isWrapper: Bool
     private let termination: Termination
     private let isShuttingDown = Atomic<Bool>(false)

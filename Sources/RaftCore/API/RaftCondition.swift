@@ -44,7 +44,7 @@ public struct RaftCondition: Sendable, CustomStringConvertible {
 
     // MARK: Positions
 
-    /// The node's machine has applied everything up to `index`.
+    /// The node's state machine has applied everything up to `index`.
     public static func applied(_ index: LogIndex) -> RaftCondition {
         RaftCondition("entry \(index) to be applied") { $0.appliedIndex >= index }
     }

@@ -31,7 +31,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         case rejected
         /// It may or may not be applied, now or later.
         case unknown
-        /// It was applied, or refused by the machine.
+        /// It was applied, or refused by the state machine.
         case committed
     }
 
@@ -64,8 +64,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         /// A disk is full, the leader's or those of too many others. After space was freed, proposals are taken again
         /// (rule D4).
         public static let diskFull = Code(.diskFull)
-        /// The machine of the node has halted: it applies no commands and answers no reads (rule C11). `leader` names
-        /// the leader if that is another node.
+        /// The state machine of the node has halted: it applies no commands and answers no reads (rule C11). `leader`
+        /// names the leader if that is another node.
         public static let halted = Code(.halted)
         /// The proposal was meant for another term (see `Raft.propose(_:ifTermIs:)`).
         public static let termChanged = Code(.termChanged)
@@ -89,8 +89,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
 
         // MARK: The call itself is wrong
 
-        /// The machine refused the command or the query, or could not decode it. Nothing changed, unless the message
-        /// says that the command was applied and only its output is missing.
+        /// The state machine refused the command or the query, or could not decode it. Nothing changed, unless the
+        /// message says that the command was applied and only its output is missing.
         public static let refused = Code(.refused)
         /// The command, the query or the answer exceeds a limit, such as `RaftOptions.maximumCommandBytes`.
         public static let tooLarge = Code(.tooLarge)
@@ -119,7 +119,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let formation = Code(.formation)
         /// The membership cannot be changed in that way, or not now. Nothing was appended.
         public static let changeRefused = Code(.changeRefused)
-        /// Leadership was not transferred.
+        /// Leadership was not handed over.
         public static let transferFailed = Code(.transferFailed)
         /// No snapshot was taken, or it no longer exists. The node continues to work.
         public static let snapshotFailed = Code(.snapshotFailed)
@@ -134,7 +134,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let protocolBroken = Code(.protocolBroken)
         /// The client was closed.
         public static let closed = Code(.closed)
-        /// The cluster runs another machine than the client's options name. Nothing was sent.
+        /// The cluster runs another state machine than the client's options name. Nothing was sent.
         public static let wrongMachine = Code(.wrongMachine)
 
         private enum Name: UInt8 {
@@ -157,7 +157,8 @@ extension RaftError {
         }
         return RaftError(
             .tooStale,
-            "\(state ?? "no leader has confirmed yet how old the state of this node is"): ask again, or another node"
+            "\(state ?? "the age of this node's state is unknown, because no leader has confirmed it yet"): try again, "
+                + "or ask another node"
         )
     }
 }

@@ -56,7 +56,7 @@ public struct RaftOptions: Hashable, Sendable {
     public var inboxCalls = 65_536
     /// The most messages of peers that wait in the node's inbox. Beyond them they are dropped.
     public var inboxMessages = 16_384
-    /// The most entries that the machine applies in one step.
+    /// The most entries that the state machine applies in one step.
     public var applyBatch = 4096
 
     // MARK: Snapshots
@@ -115,11 +115,11 @@ public struct RaftOptions: Hashable, Sendable {
             (Duration.milliseconds(1)...hour).contains(heartbeatInterval), "heartbeat must be between 1ms and 1h")
         try require(
             electionTimeout.lowerBound >= heartbeatInterval * 2,
-            "election must begin at twice the heartbeat or more, so that one lost heartbeat costs no election")
+            "election must begin at twice the heartbeat or more, so that one lost heartbeat does not start an election")
         try require(electionTimeout.upperBound <= hour, "election must not end above 1h")
         try require(
             electionTimeout.upperBound >= electionTimeout.lowerBound + electionTimeout.lowerBound / 4,
-            "election must span at least a quarter of its lower bound, so that split votes end")
+            "election must span at least a quarter of its lower bound, to avoid repeated split votes")
         try require((0...10).contains(electionPriority), "electionPriority must be between 0 and 10")
         try require(
             (heartbeatInterval * 2...hour).contains(diskStall), "diskStall must be between twice the heartbeat and 1h")

@@ -24,7 +24,7 @@ public struct RaftStatus: Hashable, Sendable {
 
     /// The highest log index known to be committed.
     public var commitIndex = LogIndex.zero
-    /// The highest log index that the machine has applied.
+    /// The highest log index that the state machine has applied.
     public var appliedIndex = LogIndex.zero
     /// The highest log index that is durable on this node.
     public var flushedIndex = LogIndex.zero
@@ -49,8 +49,8 @@ public struct RaftStatus: Hashable, Sendable {
     ///
     /// Correct these addresses: they are needed when the nodes that such a member connects to are down.
     public var unreachableMembers: [NodeID] = []
-    /// Members that keep the cluster from using a later version of the machine: their release does not know it, or they
-    /// are not connected (rule C10). `membership` has the version in use.
+    /// Members that keep the cluster from using a later version of the state machine: their release does not know it,
+    /// or they are not connected (rule C10). `membership` has the version in use.
     public var outdatedMembers: [NodeID] = []
     /// A later version of the state machine that all members know, and that `RaftOptions.holdsVersion` keeps from being
     /// used. Nil if there is none, or if this node does not lead.
@@ -77,9 +77,10 @@ public struct RaftStatus: Hashable, Sendable {
     /// Whether the disk is full. The node takes no proposals and hands leadership over, until there is space again
     /// (rule D4).
     public var isDiskFull = false
-    /// The entry before which the machine has halted, and the reason; nil while the machine works (rule C11).
+    /// The entry before which the state machine has halted, and the reason; nil while the state machine works (rule
+    /// C11).
     ///
-    /// A halted machine applies no commands and answers no reads. The node votes and stores entries as before.
+    /// A halted state machine applies no commands and answers no reads. The node votes and stores entries as before.
     public var halt: Halt?
     /// The reason why the node stopped itself; nil while it runs.
     public var failure: String?
@@ -110,7 +111,7 @@ extension RaftStatus {
         /// | `unreachable` | was not heard from for an election timeout |
         /// | `suspect` | lost data that it had acknowledged (rule L3) |
         /// | `full` | its disk takes no entries (rule D4) |
-        /// | `halted` | its machine has halted (rule C11) |
+        /// | `halted` | its state machine has halted (rule C11) |
         public var state: String
         /// The time since it was last heard from; nil if it never was.
         public var lastContact: Duration?
@@ -128,9 +129,9 @@ extension RaftStatus {
         }
     }
 
-    /// The position of a machine that has halted.
+    /// The position of a state machine that has halted.
     public struct Halt: Hashable, Sendable {
-        /// The index of the first entry that the machine has not applied.
+        /// The index of the first entry that the state machine has not applied.
         public var index: LogIndex
         /// The reason, in one line.
         public var reason: String
@@ -165,7 +166,7 @@ extension RaftStatus {
         public var reads: Int
         /// Writes to disk that are not durable yet.
         public var writes: Int
-        /// Batches of entries, reads and snapshots that wait for the machine.
+        /// Batches of entries, reads and snapshots that wait for the state machine.
         public var machine: Int
 
         package init(inbox: Int = 0, reads: Int = 0, writes: Int = 0, machine: Int = 0) {
@@ -211,7 +212,7 @@ extension RaftStatus {
         public var write: Latency
         /// From the append of a proposal on the leader until it is committed (§5.3).
         public var commit: Latency
-        /// From the commitment of an entry until the machine has applied it.
+        /// From the commitment of an entry until the state machine has applied it.
         public var apply: Latency
         /// From the call of a read until it is confirmed (§8, D§6.4). Stale reads are not measured.
         public var read: Latency
@@ -240,7 +241,7 @@ public struct RaftLeadership: Hashable, Sendable {
 
 extension RaftStatus: CustomStringConvertible {
     /// A one-line summary: `node 1 is follower in term 3, leader 2, commit 10, applied 9, last 12, voters 1, 2 (7@2)`.
-    /// A full disk, a halted machine and the reason why the node has stopped follow at the end.
+    /// A full disk, a halted state machine and the reason why the node has stopped follow at the end.
     public var description: String {
         let leader = leader.map { "leader \($0.id)" } ?? "no leader"
         let members = membership.isEmpty ? "no members yet" : "\(membership.summary) (\(membershipID))"
@@ -249,7 +250,7 @@ extension RaftStatus: CustomStringConvertible {
             "node \(node) is \(role.rawValue) in term \(term), \(leader), commit \(commitIndex), "
             + "applied \(appliedIndex), last \(lastIndex), \(members)\(open)"
         if isDiskFull { text += ", disk full" }
-        if let halt { text += ", machine halted before entry \(halt.index)" }
+        if let halt { text += ", state machine halted before entry \(halt.index)" }
         if let failure { text += ", stopped: \(failure)" }
         return text
     }
@@ -263,7 +264,7 @@ extension Membership {
         var text = "voters \(list(voters))"
         if let outgoing = outgoingVoters { text += " (before: \(list(outgoing)))" }
         if !learners.isEmpty { text += ", learners \(list(learners))" }
-        if machineVersion > 1 { text += ", machine version \(machineVersion)" }
+        if machineVersion > 1 { text += ", state machine version \(machineVersion)" }
         return text
     }
 }

@@ -7,8 +7,8 @@
 /// | `stale(atMost:)` | a state of this age at most | nothing, or a round |
 /// | `stale` | the state of the node, of any age | nothing |
 ///
-/// Every member with a machine answers with each guarantee. For a round, a member that does not lead asks the leader.
-/// All reads that wait at the same time share one.
+/// Every member with a state machine answers with each guarantee. For a round, a member that does not lead asks the
+/// leader. All reads that wait at the same time share one.
 public struct ReadGuarantee: Hashable, Sendable {
     package let kind: ReadKind
 
@@ -28,7 +28,7 @@ public struct ReadGuarantee: Hashable, Sendable {
     /// node that does not lead sends the client to the leader.
     package static let follower = ReadGuarantee(kind: .follower)
 
-    /// The present state of the node's machine, which may be behind the cluster by any time (rule R7).
+    /// The present state of the node's state machine, which may be behind the cluster by any time (rule R7).
     public static let stale = ReadGuarantee(kind: .anyAge)
 
     /// A state that was current at most `age` ago, by the node's own clock (rule R7).

@@ -2,14 +2,14 @@ public import RaftMembership
 
 /// A replicated state machine, wherever it runs: your own ``Raft`` node, a daemon's node, or a cluster behind a client.
 ///
-/// Write code that uses a machine against this protocol, and it works in all three places. It need not know which node
-/// leads.
+/// Write code that uses a state machine against this protocol, and it works in all three places. It need not know which
+/// node leads.
 public protocol Replicated<Machine>: Sendable {
     associatedtype Machine: StateMachine
 
-    /// Proposes `command`, which every member then applies. Returns the output of the machine.
+    /// Proposes `command`, which every member then applies. Returns the output of the state machine.
     ///
-    /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may yet be applied (rule W1).
+    /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
     func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output
 
     /// Proposes several commands, which are applied in this order. Each has its own outcome. No command after a
@@ -19,18 +19,18 @@ public protocol Replicated<Machine>: Sendable {
     /// - Throws: `RaftError` when nothing was proposed, because one of the commands cannot be encoded for example.
     func propose(batch commands: [Machine.Command]) async throws(RaftError) -> [Result<Machine.Output, RaftError>]
 
-    /// Returns the machine's answer to `query`, from a state that is as fresh as `guarantee` says.
+    /// Returns the state machine's answer to `query`, from a state that is as fresh as `guarantee` says.
     func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer
 
     /// Returns the applied index as soon as it is above `index`.
     ///
-    /// Call it in a loop to watch the machine, and read the machine in between.
+    /// Call it in a loop to watch the state machine, and read the state machine in between.
     /// - Throws: `RaftError` if the node ends or the task is cancelled.
     func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex
 }
 
 extension Replicated {
-    /// Returns the machine's answer to `query`. It reflects every command that was acknowledged before.
+    /// Returns the state machine's answer to `query`. It reflects every command that was acknowledged before.
     public func query(_ query: Machine.Query) async throws(RaftError) -> Machine.Answer {
         try await self.query(query, .linearizable)
     }
@@ -43,7 +43,7 @@ extension Replicated<AnyStateMachine> {
     }
 }
 
-/// Translates between a machine's types and the bytes of a client or a daemon's node.
+/// Translates between a state machine's types and the bytes of a client or a daemon's node.
 private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMachine>>: Replicated {
     let bytes: Bytes
 
@@ -66,7 +66,7 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
         }
         let answer = try await bytes.query(encoded, guarantee)
         do { return try answer.withUnsafeBytes { try Machine.decodeAnswer($0) } } catch {
-            throw RaftError(.refused, "the answer cannot be decoded as one of \(Machine.self): \(error)")
+            throw RaftError(.refused, "the answer cannot be decoded for \(Machine.self): \(error)")
         }
     }
 
@@ -78,7 +78,7 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
         do { return try bytes.withUnsafeBytes { try Machine.decodeOutput($0) } } catch {
             throw RaftError(
                 .refused,
-                "the command was applied, but its output cannot be decoded as one of \(Machine.self): \(error)")
+                "the command was applied, but its output cannot be decoded for \(Machine.self): \(error)")
         }
     }
 }

@@ -1,4 +1,4 @@
-/// The files with which a process proves its identity over TLS, and checks that of others. All are in the format PEM.
+/// The files with which a process proves its identity over TLS, and checks that of others. All are in PEM format.
 ///
 /// The certificate has a URI among its subject's alternative names. It says who owns the certificate:
 ///

@@ -1,6 +1,7 @@
 import RaftMembership
 
-/// The error that halts a machine before a command. Unlike a refusal, it is not an outcome of the command (rule C7).
+/// The error that halts a state machine before a command. Unlike a refusal, it is not an outcome of the command (rule
+/// C7).
 struct FailedCommand: Error {
     let reason: String
     /// The call that waits for the command.
@@ -10,7 +11,7 @@ struct FailedCommand: Error {
 // Applies committed entries one by one, and completes the proposals that wait for them.
 extension MachineApplier {
     /// Applies the entries of `batch`, which follow the applied ones.
-    /// - Throws: `FailedCommand` at an entry that the machine cannot apply.
+    /// - Throws: `FailedCommand` at an entry that the state machine cannot apply.
     func applyEntries(_ batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
         precondition(batch.isEmpty || batch.firstIndex == state.applied.next, "entries are applied in order (C4)")
         defer { crashes.end() }
@@ -36,7 +37,7 @@ extension MachineApplier {
         }
     }
 
-    /// Records the work that the machine begins.
+    /// Records the work that the state machine begins.
     /// - Throws: `FailedCommand` if too many processes have ended there (rule C12).
     private func begin(_ work: MachineWork) throws {
         guard work != barrier else { throw FailedCommand(reason: work.reasonToHalt, proposal: nil) }
@@ -56,7 +57,7 @@ extension MachineApplier {
         try execute(position, of: batch, proposal, of: nil)
     }
 
-    /// Tells the machine the position of the entry that it applies next (rule C4).
+    /// Tells the state machine the position of the entry that it applies next (rule C4).
     func advance(to index: LogIndex) {
         machine.advance(to: EntryPosition(index: index, nanoseconds: state.sessions.time, version: state.version))
     }
@@ -72,7 +73,7 @@ extension MachineApplier {
         return nil
     }
 
-    /// Applies a command to the machine. `call` is nil if the command does not belong to a session.
+    /// Applies a command to the state machine. `call` is nil if the command does not belong to a session.
     func execute(_ position: Int, of batch: EntryBatch, _ proposal: Proposal?, of call: CommandInSession?) throws {
         let index = batch.firstIndex + position
         do {
@@ -90,8 +91,8 @@ extension MachineApplier {
         }
     }
 
-    /// Handles an error of the machine. A refused command is an outcome, the same on every node. At any other error the
-    /// machine halts (rule C7).
+    /// Handles an error of the state machine. A refused command is an outcome, the same on every node. At any other
+    /// error the state machine halts (rule C7).
     @inline(never)
     private func endWithoutOutput(
         _ error: any Error, at index: LogIndex, _ proposal: Proposal?, of call: CommandInSession?
@@ -102,7 +103,7 @@ extension MachineApplier {
             proposal?.fail(RaftError(.refused, refusal.description))
             return
         }
-        let reason = error is UndecodableCommand ? "\(error)" : "the machine failed: \(error)"
+        let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
         throw FailedCommand(reason: reason, proposal: proposal)
     }
 
@@ -117,7 +118,7 @@ extension MachineApplier {
         unsafeDowncast(proposal, to: TypedProposal<Machine.Output>.self).succeed(output, at: index)
     }
 
-    /// Returns whether `proposal` accepts outputs of this machine, and remembers its class if so.
+    /// Returns whether `proposal` accepts outputs of this state machine, and remembers its class if so.
     @inline(never)
     private func isOwn(_ proposal: Proposal) -> Bool {
         guard proposal is TypedProposal<Machine.Output> else { return false }
@@ -139,7 +140,7 @@ extension MachineApplier {
     }
 
     /// Uses the version of this configuration from now on.
-    /// - Throws: `FailedCommand` if this release does not know the version. The machine then halts (rule C11).
+    /// - Throws: `FailedCommand` if this release does not know the version. The state machine then halts (rule C11).
     func useVersion(of membership: Membership) throws(FailedCommand) {
         if let obstacle = release.obstacle(to: membership) { throw FailedCommand(reason: obstacle, proposal: nil) }
         state.version = membership.machineVersion

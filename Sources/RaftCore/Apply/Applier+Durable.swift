@@ -2,9 +2,10 @@ import DequeModule
 package import RaftMembership
 import RaftTracing
 
-// Support for machines that store their applied index themselves (rule C5).
+// Support for state machines that store their applied index themselves (rule C5).
 extension MachineApplier {
-    /// Loads the durable state of a machine that stores its applied index itself. Runs once, before the first request.
+    /// Loads the durable state of a state machine that stores its applied index itself. Runs once, before the first
+    /// request.
     func recoverDurableState() {
         state.isDurable = false
         do {
@@ -34,13 +35,12 @@ extension MachineApplier {
         if let own = state.cluster, let cluster, own != cluster {
             reason =
                 "the database of the state machine belongs to cluster \(own), but the log of this node to "
-                + "cluster \(cluster): give the state machine an empty database, or "
-                + "the one of this cluster"
+                + "cluster \(cluster): give the state machine an empty database, or the database of this cluster"
         } else if let logEnd, state.applied > logEnd {
             reason =
                 "the database of the state machine has applied entry \(state.applied), but the log of this node ends "
                 + "at entry \(logEnd): put back the data directory that belongs to it; if that is lost, start this "
-                + "node with an empty one, or use the command recover if it is the last node"
+                + "node with an empty data directory, or use the command recover if it is the last node"
         } else {
             return true
         }
@@ -58,8 +58,8 @@ extension MachineApplier {
     }
 
     /// Makes the applied state durable, in one transaction with the applied index and the framework's record. Does
-    /// nothing for other machines.
-    /// - Returns: false if the machine has failed.
+    /// nothing for other state machines.
+    /// - Returns: false if the state machine has failed.
     func makeDurable() -> Bool {
         // A witness has no state that could be made durable.
         guard state.isDurable == true, !state.isWitness else { return true }
@@ -76,26 +76,27 @@ extension MachineApplier {
         }
     }
 
-    /// Returns the entries of `batch` that the machine has not applied yet.
+    /// Returns the entries of `batch` that the state machine has not applied yet.
     func pending(of batch: EntryBatch) -> EntryBatch {
         guard state.isDurable == true, batch.firstIndex <= state.applied else { return batch }
         return batch.slice(from: state.applied.next)
     }
 
-    /// Fails proposals whose entries the machine has already applied, because their outputs are not known.
+    /// Fails proposals whose entries the state machine has already applied, because their outputs are not known.
     func dropPassed(_ waiters: inout WaiterQueue) {
         guard let first = waiters.firstIndex, first <= state.applied else { return }
         for waiter in waiters.take(through: state.applied).all {
             tally.fail(
                 waiter.proposal,
-                RaftError(.unknown, "the machine had applied entry \(waiter.id.index) before, and its output is lost"))
+                RaftError(
+                    .unknown, "the state machine had already applied entry \(waiter.id.index), and its output is lost"))
         }
     }
 }
 
-// The framework's record in a durable machine: cluster (16, zero before the first configuration), version of the
-// machine in use (4), and the client sessions as `SessionTable` writes them. The machine skips the entries that it has
-// applied, so it cannot learn the first two from the log.
+// The framework's record in a durable state machine: cluster (16, zero before the first configuration), version of the
+// state machine in use (4), and the client sessions as `SessionTable` writes them. The state machine skips the entries
+// that it has applied, so it cannot learn the first two from the log.
 extension ApplierState {
     func encodeRecord() -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
@@ -106,7 +107,7 @@ extension ApplierState {
         return writer.bytes
     }
 
-    /// Continues with a record that a machine has stored. It is empty for a new machine.
+    /// Continues with a record that a state machine has stored. It is empty for a new state machine.
     fileprivate mutating func readRecord(_ bytes: [UInt8]) throws {
         if bytes.isEmpty { return }
         do {
@@ -119,7 +120,7 @@ extension ApplierState {
                 sessions = try SessionTable(record: [UInt8](try reader.readRaw(rest)))
             }
         } catch let error as WireError {
-            throw StorageError(.damaged, "the framework's record in the machine's data \(error)")
+            throw StorageError(.damaged, "`DurableState.record` in the state machine's database \(error)")
         }
         record = bytes
     }

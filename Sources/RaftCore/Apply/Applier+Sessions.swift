@@ -7,7 +7,7 @@ enum CommandInSession {
     case member(ForwardedCall)
 }
 
-// Client sessions (D§6.3, rule W4). Like the machine, they are replicated state that only log entries change.
+// Client sessions (D§6.3, rule W4). Like the state machine, they are replicated state that only log entries change.
 extension MachineApplier {
     /// Applies an entry that may have extensions: the leader's time or a session call.
     func applyExtended(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
@@ -89,7 +89,7 @@ extension MachineApplier {
             session = id
         case nil:
             // Not reachable: the log accepts only entries that can be decoded.
-            proposal?.fail(RaftError(.refused, "entry \(index) orders nothing that is known"))
+            proposal?.fail(RaftError(.refused, "entry \(index) has an unknown session operation"))
             return 0
         }
         let opened = OpenedSession(id: session, limits: state.sessions.limits)
@@ -151,7 +151,7 @@ extension MachineApplier {
         case .full:
             RaftError(
                 .overloaded,
-                "session \(call.session) keeps as many results as it may: wait for answers to earlier commands")
+                "session \(call.session) has reached its limit of stored results: wait for answers to earlier commands")
         }
     }
 }

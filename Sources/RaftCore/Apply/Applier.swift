@@ -7,15 +7,15 @@ import Synchronization
 enum ApplyRequest: Sendable {
     /// Apply the entries up to `through`. If `entries` is empty, they are read from storage.
     case apply(through: LogIndex, entries: [EntryBatch], waiters: WaiterQueue)
-    /// Read the current state of the machine. The proof is checked again when the read runs (rule R4).
+    /// Read the current state of the state machine. The proof is checked again when the read runs (rule R4).
     case read(MachineRead, ReadProof)
-    /// Pass a view of the current state to the closure; nil if the machine does not support snapshots.
+    /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
-    /// Restore a snapshot into a copy of the machine, on another queue. Later requests wait for it.
+    /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.
     case restore(Snapshot, @Sendable (Restoration) -> Void)
-    /// Replace the machine with the restored copy. The closure gets the old machine and releases it.
+    /// Replace the state machine with the restored copy. The closure gets the old state machine and releases it.
     case restored(Restoration, @Sendable (Restoration) -> Void)
-    /// Halt before this snapshot, because the machine could not read it, for this reason.
+    /// Halt before this snapshot, because the state machine could not read it, for this reason.
     case unreadable(Snapshot, String)
     /// Report that the applier is alive.
     case beat
@@ -25,21 +25,21 @@ enum ApplyRequest: Sendable {
     case finish(@Sendable () -> Void)
 }
 
-/// The interface between driver and applier, independent of the machine's type.
+/// The interface between driver and applier, independent of the state machine's type.
 protocol Applier: Job {
     /// The number of waiting requests. The driver limits it.
     var queuedCount: Int { get }
     /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.
     func submit(_ order: ApplyRequest)
-    /// Applies `batch` at once if the machine is on the driver's queue and no other request waits. Otherwise queues it
-    /// as `submit` does. Removes the waiters of this batch from `waiters`, and completes them.
+    /// Applies `batch` at once if the state machine is on the driver's queue and no other request waits. Otherwise
+    /// queues it as `submit` does. Removes the waiters of this batch from `waiters`, and completes them.
     ///
     /// Use `submit` for several batches: the applier then checks the clock between them (rule P6).
     /// - Returns: true if the batch was applied; no report follows. False if a report will give the outcome.
     func apply(_ batch: EntryBatch, _ waiters: inout WaiterQueue) -> Bool
 }
 
-/// The complete state at one log position: the machine's state and the client sessions.
+/// The complete state at one log position: the state machine's state and the client sessions.
 package struct StateView: Sendable {
     package let machine: any SnapshotView
     package let sessions: SessionTable
@@ -47,7 +47,7 @@ package struct StateView: Sendable {
     let applied: LogIndex
 }
 
-/// The state of an applier, without its machine.
+/// The state of an applier, without its state machine.
 ///
 /// The type is not generic, so that the offsets of its fields are known at compile time. Looking them up at run time
 /// would cost more than applying a command.
@@ -55,13 +55,13 @@ struct ApplierState {
     var applied: LogIndex
     /// The cluster whose log was applied; nil before the first configuration.
     var cluster: ClusterID?
-    /// The version of the machine that the cluster uses. Only configurations change it (rule C10).
+    /// The version of the state machine that the cluster uses. Only configurations change it (rule C10).
     var version = 1
     /// The client sessions. Only log entries change them (rule W4).
     var sessions = SessionTable()
-    /// The record for a durable machine (see `encodeRecord`); nil if it has changed since it was encoded.
+    /// The record for a durable state machine (see `encodeRecord`); nil if it has changed since it was encoded.
     var record: [UInt8]?
-    /// Whether the machine stores its applied index itself (rule C5); nil until the machine was asked.
+    /// Whether the state machine stores its applied index itself (rule C5); nil until the state machine was asked.
     var isDurable: Bool?
     /// Whether the state was found on disk, and is not yet known to belong to this node's log (rule C5).
     var isUnconfirmed = false
@@ -75,16 +75,16 @@ struct ApplierState {
     var isPaused = false
     /// Requests that wait because the applier restores a snapshot, needs one, or has paused.
     var held: [ApplyRequest] = []
-    /// The last class of proposals that accepted outputs of this machine.
+    /// The last class of proposals that accepted outputs of this state machine.
     var proposalClass: ObjectIdentifier?
 
-    /// The condition of the machine.
+    /// The condition of the state machine.
     enum Condition {
         case working
-        /// The machine cannot apply the next entry. It applies nothing and answers nothing until it is restored from a
-        /// snapshot that contains the entry (rule C11).
+        /// The state machine cannot apply the next entry. It applies nothing and answers nothing until it is restored
+        /// from a snapshot that contains the entry (rule C11).
         case halted
-        /// The machine cannot be used any more, and the node stops.
+        /// The state machine cannot be used any more, and the node stops.
         case failed
     }
 
@@ -94,8 +94,8 @@ struct ApplierState {
     var isWaiting: Bool { isRestoring || isAwaitingState || isPaused }
 }
 
-/// The only code that uses the machine. It applies committed entries exactly once, in order (rule C4), and runs reads
-/// between two entries.
+/// The only code that uses the state machine. It applies committed entries exactly once, in order (rule C4), and runs
+/// reads between two entries.
 ///
 /// `Output` is a generic parameter of its own, so that its type is available directly. Looking it up at run time costs
 /// more than applying a command.
@@ -111,14 +111,15 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     let tally: ProposalTally
     /// The calls whose commands this node has forwarded.
     let forwarded: ForwardedCalls
-    /// Records the machine's work, so that the next start knows where this process has crashed (rule C12).
+    /// Records the state machine's work, so that the next start knows where this process has crashed (rule C12).
     let crashes: CrashCounter
-    /// The work before which the machine halts, because earlier processes have crashed there; nil if there is none.
+    /// The work before which the state machine halts, because earlier processes have crashed there; nil if there is
+    /// none.
     let barrier: MachineWork?
     /// The end of a voter's log at the start. A durable state cannot be beyond it (rule C6). Nil for other nodes, which
     /// may have lost their log and get it again.
     let logEnd: LogIndex?
-    /// The versions of the machine that this program knows.
+    /// The versions of the state machine that this program knows.
     let release: MachineRelease
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
     /// purpose.
@@ -134,7 +135,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     // the next. Nothing that they call uses the applier again: reports and completed proposals post mail to the driver,
     // which at most queues another request.
     @exclusivity(unchecked) nonisolated(unsafe) var state: ApplierState
-    /// The machine. It is the last field, so that the offsets of the other fields do not depend on its type.
+    /// The state machine. It is the last field, so that the offsets of the other fields do not depend on its type.
     @exclusivity(unchecked) nonisolated(unsafe) var machine: Machine
 
     init(
@@ -171,7 +172,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     var queuedCount: Int { queue.count + heldCount.load(ordering: .relaxed) }
 
     /// Queues a request. The driver limits the queue: it accepts no proposals and no reads while too many requests
-    /// wait, and passes no entries in memory to a machine that is far behind.
+    /// wait, and passes no entries in memory to a state machine that is far behind.
     func submit(_ order: ApplyRequest) {
         let mustSchedule = queue.append(order)
         if mustSchedule, !isInline { serialQueue.schedule(self) }
@@ -311,7 +312,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             // Take the state first, and then check the clock again (rule R4).
             let seen = machine
             switch gate?.verdict(on: proof) ?? .holds {
-            // Safe: `Raft` makes only reads of its own machine. A checked cast would look up the type at run time.
+            // Safe: `Raft` makes only reads of its own state machine. A checked cast would look up the type at run
+            // time.
             case .holds: unsafeDowncast(read, to: TypedRead<Machine>.self).end(with: seen, proof)
             case .needsQuorum: report(.unproven(read))
             case .tooStale(let age): read.fail(.tooStale(age: age))
@@ -333,13 +335,14 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             if isOtherCluster { state.isUnconfirmed = false }
             guard !state.isUnconfirmed || confirmState(in: snapshot.cluster) else { return }
             guard snapshot.last.index > state.applied || isOtherCluster else {
-                // A machine that stores its applied index itself already has this state, or a later one (rules C5, S2).
+                // A state machine that stores its applied index itself already has this state, or a later one (rules
+                // C5, S2).
                 if state.isDurable == true { report(.input(.applied(through: snapshot.last.index))) }
                 return
             }
             let work = MachineWork.restoring(snapshot.last.index)
             guard work != barrier else { return halt(before: work.index, work.reasonToHalt) }
-            // The snapshot contains the entry before which the machine has halted. Later requests wait for it.
+            // The snapshot contains the entry before which the state machine has halted. Later requests wait for it.
             state.condition = .working
             guard !snapshot.isWithoutBody else {
                 state.isWitness = true
@@ -361,8 +364,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         }
     }
 
-    /// Stops applying before the next entry. If the machine cannot apply it, the machine halts (rule C11). Any other
-    /// error comes from storage, which could not read the entries. The node then stops.
+    /// Stops applying before the next entry. If the state machine cannot apply it, the state machine halts (rule C11).
+    /// Any other error comes from storage, which could not read the entries. The node then stops.
     private func stopApplying(_ error: any Error) {
         guard let failed = error as? FailedCommand else {
             state.condition = .failed
@@ -387,14 +390,14 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     }
 
     private static var ended: RaftError {
-        RaftError(.unknown, "the node ended before the machine came to the command")
+        RaftError(.unknown, "the node stopped before the state machine applied the command")
     }
 
-    /// The error for requests that a machine does not carry out because it has halted or failed.
+    /// The error for requests that a state machine does not carry out because it has halted or failed.
     private var refusal: RaftError {
         state.condition == .halted
-            ? RaftError(.unknown, "the machine of this node has halted: other nodes may apply the command")
-            : RaftError(.failed, "this node has failed, and applies nothing more")
+            ? RaftError(.unknown, "the state machine of this node has halted: other nodes may apply the command")
+            : RaftError(.failed, "this node stopped after an error, and applies no more entries")
     }
 
     private func apply(through index: LogIndex, _ entries: [EntryBatch], _ waiters: WaiterQueue) {
@@ -452,7 +455,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     // MARK: Pauses on the driver's queue
 
-    /// The longest time that a machine runs on the driver's queue without a pause, in nanoseconds.
+    /// The longest time that a state machine runs on the driver's queue without a pause, in nanoseconds.
     private static var longestTurn: UInt64 { 10_000_000 }
     /// The length of a pause for other work on the driver's queue, in nanoseconds.
     private static var pauseTime: UInt64 { 1_000_000 }

@@ -1,7 +1,7 @@
 package import RaftMembership
 import Synchronization
 
-/// The work of a machine on one entry of the log.
+/// The work of a state machine on one entry of the log.
 package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
     /// The index of the entry, with the highest bit set for a snapshot.
     fileprivate let number: UInt64
@@ -20,12 +20,12 @@ package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         number & Self.snapshotBit == 0 ? "applied entry \(index)" : "restored the snapshot at entry \(index)"
     }
-    /// The reason for a machine that halts before this work.
-    var reasonToHalt: String { "the program has ended \(CrashCounter.limit) times while the machine \(self)" }
+    /// The reason for a state machine that halts before this work.
+    var reasonToHalt: String { "the process crashed \(CrashCounter.limit) times while the state machine \(self)" }
 }
 
-/// Counts the processes that ended while the machine did the same work, so that the machine can halt before it (rule
-/// C12).
+/// Counts the processes that ended while the state machine did the same work, so that the state machine can halt before
+/// it (rule C12).
 ///
 /// The counter is in memory that outlives the process, such as a mapped file. It has four numbers: the present work, or
 /// 0; the work during which processes have ended; how many have; and the program that they ran.
@@ -34,12 +34,12 @@ package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
 package final class CrashCounter: @unchecked Sendable {
     /// The size of the memory in bytes.
     package static let size = 32
-    /// The number of crashes after which the machine halts.
+    /// The number of crashes after which the state machine halts.
     package static let limit: UInt64 = 3
 
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
     private let release: () -> Void
-    /// The work during which the last process has ended; nil if the machine did none.
+    /// The work during which the last process has ended; nil if the state machine did none.
     package private(set) var lastCrash: MachineWork?
 
     /// Creates a counter in existing memory.
@@ -60,12 +60,12 @@ package final class CrashCounter: @unchecked Sendable {
 
     deinit { release() }
 
-    // MARK: The machine's work
+    // MARK: The state machine's work
 
     /// Records the work that begins. Called for every entry, so it only writes to memory.
     func begin(_ work: MachineWork) { numbers[0].store(work.number, ordering: .relaxed) }
 
-    /// Records that the machine has finished its work.
+    /// Records that the state machine has finished its work.
     func end() { numbers[0].store(0, ordering: .relaxed) }
 
     /// Forgets the crashes during this work, because it has succeeded now.
@@ -75,7 +75,8 @@ package final class CrashCounter: @unchecked Sendable {
 
     // MARK: Starts
 
-    /// Counts the end of the last process, if the machine was at work then. Crashes of another program do not count.
+    /// Counts the end of the last process, if the state machine was at work then. Crashes of another program do not
+    /// count.
     /// - Parameter program: A number that differs between programs.
     package func start(program: UInt64) {
         let work = numbers[0].exchange(0, ordering: .relaxed)
@@ -92,7 +93,7 @@ package final class CrashCounter: @unchecked Sendable {
     /// The number of processes that have ended during the same work.
     package var count: UInt64 { numbers[2].load(ordering: .relaxed) }
 
-    /// The work that has ended too many processes, so that the machine halts before it; nil if there is none.
+    /// The work that has ended too many processes, so that the state machine halts before it; nil if there is none.
     package var barrier: MachineWork? {
         count < Self.limit ? nil : MachineWork(number: numbers[1].load(ordering: .relaxed))
     }

@@ -1,4 +1,4 @@
-/// A copy of the machine that is restored from a snapshot while the original is still in use.
+/// A copy of the state machine that is restored from a snapshot while the original is still in use.
 class Restoration: @unchecked Sendable {
     // Unchecked, because only one queue at a time uses it: the applier's before and after, the builder's in between.
     let snapshot: Snapshot
@@ -8,7 +8,7 @@ class Restoration: @unchecked Sendable {
         self.snapshot = snapshot
         self.crashes = crashes
     }
-    /// Restores the client sessions from `record`, and the machine from `source`.
+    /// Restores the client sessions from `record`, and the state machine from `source`.
     func restore(_ record: [UInt8], from source: SnapshotSource) throws {
         sessions = try SessionTable(record: record)
         crashes.begin(.restoring(snapshot.last.index))
@@ -23,7 +23,7 @@ class Restoration: @unchecked Sendable {
     func release() {}
 }
 
-/// A restoration of a machine of a known type.
+/// A restoration of a state machine of a known type.
 final class MachineRestoration<Machine: StateMachine>: Restoration, @unchecked Sendable {
     // Unchecked for the same reason as its superclass.
     private var machine: Machine?
@@ -35,7 +35,7 @@ final class MachineRestoration<Machine: StateMachine>: Restoration, @unchecked S
 
     fileprivate override func restore(from source: SnapshotSource) throws { try machine?.restore(from: source) }
 
-    /// Swaps the restored machine with the one in use.
+    /// Swaps the restored state machine with the one in use.
     func exchange(with working: inout Machine) {
         guard let restored = machine else { return }
         machine = working

@@ -21,16 +21,16 @@ struct CallErrors {
         case .halted:
             let leader = engine.leader == engine.member ? nil : hint
             let place = engine.halt.map { " before entry \($0.index) (\($0.reason))" } ?? ""
-            let advice = leader.map { "ask node \($0.id), which leads" } ?? "ask another node"
+            let advice = leader.map { "ask node \($0.id), the leader" } ?? "ask another node"
             return RaftError(
                 .halted, "the state machine of node \(host.node) has halted\(place): \(advice)", leader: leader)
         case .transferring(let target):
             let hint = LeaderHint(id: target.id, clientAddresses: host.directory.clientAddresses[target.id] ?? [])
             return RaftError(
-                .notLeader, "leadership is being handed to node \(target.id): ask it in a moment", leader: hint)
+                .notLeader, "leadership is being handed over to node \(target.id): ask it in a moment", leader: hint)
         case .removed: return .removed
         case .witness:
-            let other = hint.map { "node \($0.id), which leads" } ?? "another"
+            let other = hint.map { "node \($0.id), the leader" } ?? "another"
             return RaftError(.notLeader, "this node is a witness and has no state to read: ask \(other)", leader: hint)
         case .unconfirmed:
             if hint == nil, let why = reasonForNoLeader(engine, at: now) {
@@ -38,7 +38,9 @@ struct CallErrors {
             }
             return RaftError(
                 .unconfirmed,
-                "the leader did not confirm the read in time, or this node is too far behind: ask it again, or another")
+                "the leader did not confirm the read in time, or this node is too far behind: try again, or ask "
+                    + "another node"
+            )
         case .tooStale(let age): return .tooStale(age: age)
         case .fenced: return RaftError(.stopped, "this node stopped after an error")
         }
@@ -83,7 +85,8 @@ struct CallErrors {
             case .halted: (.halted, "its state machine has halted; see its log")
             }
         return RaftError(
-            code, "node \(hint.id) leads, but takes no commands from node \(host.node): \(reason)", leader: hint)
+            code, "node \(hint.id) is the leader, but accepts no commands from node \(host.node): \(reason)",
+            leader: hint)
     }
 
     /// Returns the error for a proposal whose entry is certainly lost, and that this node does not forward (rule W2).

@@ -139,14 +139,14 @@ struct Forwarder {
         if let refusal = errors.leadersRefusal(engine) {
             // A command that was sent may be in the log already, so it gets more time.
             let first = engine.leadersObstacle(forTimeouts: 4) == nil ? sentThrough + 1 : 0
-            let message = "the command was sent before, and may yet be applied: \(refusal.message)"
+            let message = "the command was sent before, and may still be applied: \(refusal.message)"
             fail(calls.take(from: first), sent: RaftError(.unknown, message, leader: refusal.leader), unsent: refusal)
         }
         var ended = calls.take { $0.deadline <= now }
         if !engine.expectsLeader { ended += calls.take(from: sentThrough + 1) }
         guard !ended.isEmpty else { return }
         let error = errors.error(for: .notLeader(engine.leader), engine, at: now)
-        let message = "this node has not applied the command in time: it may yet be applied"
+        let message = "this node has not applied the command in time: it may still be applied"
         fail(ended, sent: RaftError(.unknown, message, leader: error.leader), unsent: error)
     }
 

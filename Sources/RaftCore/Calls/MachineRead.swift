@@ -1,6 +1,6 @@
 package import RaftTracing
 
-/// A read of the machine's state. It ends exactly once (rule R3).
+/// A read of the state machine's state. It ends exactly once (rule R3).
 package class MachineRead: @unchecked Sendable {
     // Unchecked, because the class is open to a typed subclass, which holds nothing but an immutable completion.
     package let kind: ReadKind
@@ -14,15 +14,15 @@ package class MachineRead: @unchecked Sendable {
         self.trace = trace
         self.mayAskLeader = mayAskLeader
     }
-    package func fail(_ error: RaftError) { preconditionFailure("implemented by its kinds") }
+    package func fail(_ error: RaftError) { preconditionFailure("implemented by subclasses") }
 }
 
-/// A read of a machine of a known type.
+/// A read of a state machine of a known type.
 package class TypedRead<Machine: StateMachine>: MachineRead, @unchecked Sendable {
     // Unchecked as its superclass is: it holds nothing of its own.
 
-    /// Ends the read with a copy of the machine, and the proof that its state is recent enough.
-    func end(with machine: Machine, _ proof: ReadProof) { preconditionFailure("implemented by its kinds") }
+    /// Ends the read with a copy of the state machine, and the proof that its state is recent enough.
+    func end(with machine: Machine, _ proof: ReadProof) { preconditionFailure("implemented by subclasses") }
 }
 
 /// A read that calls a closure.

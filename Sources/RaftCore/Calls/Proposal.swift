@@ -7,7 +7,7 @@ package class Proposal: @unchecked Sendable {
     // Unchecked, because only the driver's queue uses `sessionEntry`. The other properties are immutable, and
     // subclasses hold nothing but an immutable completion.
     package let payload: [UInt8]
-    /// The version of the machine that the command needs (rule C9).
+    /// The version of the state machine that the command needs (rule C9).
     let version: Int
     /// The only term in which the command may be appended; nil for any term.
     package let fence: Term?
@@ -50,12 +50,12 @@ extension Proposal: ProposedEntry {
     }
 }
 
-/// A proposal that ends with the machine's output.
+/// A proposal that ends with the state machine's output.
 package class TypedProposal<Output: Sendable>: Proposal, @unchecked Sendable {
     // Unchecked as its superclass is: it holds nothing of its own.
 
     /// Ends the call with an output, and the index of the command in the log.
-    package func succeed(_ output: Output, at index: LogIndex) { preconditionFailure("implemented by its kinds") }
+    package func succeed(_ output: Output, at index: LogIndex) { preconditionFailure("implemented by subclasses") }
 }
 
 /// A proposal that resumes a task.

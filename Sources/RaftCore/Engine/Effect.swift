@@ -54,9 +54,9 @@ package enum Rejection: Hashable, Sendable {
     case fenced
     /// The disks of these members have no room for entries (rule D4).
     case diskFull([NodeID])
-    /// The machine of this leader has halted (rule C11).
+    /// The state machine of this leader has halted (rule C11).
     case halted
-    /// Leadership is being transferred to this member. Ask it in a moment.
+    /// Leadership is being handed over to this member. Ask it in a moment.
     case transferring(Member)
     /// This node no longer belongs to the cluster.
     case removed

@@ -69,7 +69,7 @@ package enum Input: Sendable {
     indirect case changeRequested(CallID, ChangeRequest)
     /// The caller of a membership change, or of a formation, no longer waits for it.
     case callGivenUp(CallID)
-    /// A call asks to transfer leadership to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
+    /// A call asks to hand leadership over to this voter, or to the best one if `to` is nil (D§3.10). If `givesUp` is
     /// true, this node stops leading even if no other node takes over.
     case transferRequested(CallID, to: NodeID?, givesUp: Bool)
     /// This node will shut down soon, so it must not get leadership (rule T3).

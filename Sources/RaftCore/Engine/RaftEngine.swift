@@ -55,7 +55,7 @@ package struct RaftEngine: Hashable, Sendable {
     /// The campaign of this node, and the vote that it owes to another.
     package internal(set) var election = Election()
     package internal(set) var leadership = Leadership()
-    /// The pending leadership transfer. It is kept after the leadership ends, until its outcome is known.
+    /// The pending handover. It is kept after the leadership ends, until its outcome is known.
     package internal(set) var handover: PendingHandover?
 
     package internal(set) var times: Times
@@ -252,8 +252,8 @@ package struct RaftEngine: Hashable, Sendable {
         if now >= times.election { electionDeadlineReached() }
     }
 
-    /// Rejects an input, because this node has stopped itself and its state cannot be trusted. Callers get an error,
-    /// and peers get no answer.
+    /// Rejects an input, because this node stopped after an error and its state cannot be trusted. Callers get an
+    /// error, and peers get no answer.
     private mutating func refuse(_ input: Input) {
         switch input {
         case .readRequested(let id, _): effects.append(.readFailed(id, .fenced))
@@ -270,7 +270,7 @@ package struct RaftEngine: Hashable, Sendable {
         health.fail()
         effects.append(.trace(.protocolViolation(reason)))
         failReads(.fenced)
-        endChange(.rejected(.fenced), orUnknown: "this node has stopped itself")
+        endChange(.rejected(.fenced), orUnknown: "this node stopped after an error")
         if let handover { endHandover(handover, .rejected(.fenced)) }
         effects.append(.abandon)
         effects.append(.fence(reason))

@@ -141,7 +141,7 @@ package struct Times: Sendable {
     var change = Instant.distantFuture
     /// The time until which new members may report their identity.
     var newMembers = Instant.distantFuture
-    /// The time when a leadership transfer fails because it took too long (rule T1).
+    /// The time when a handover fails because it took too long (rule T1).
     var handover = Instant.distantFuture
     /// The time when the next periodic snapshot is due.
     var snapshot = Instant.distantFuture

@@ -151,7 +151,8 @@ struct AddressRepair {
         guard !moved.isEmpty else { return nil }
         for (id, address) in moved {
             tracer.notice(
-                .memberMoved, "node \(id) is found at \(address) and not where it is recorded: this is corrected",
+                .memberMoved,
+                "node \(id) answers at \(address), not at its recorded address: the leader corrects the configuration",
                 fields: [.peer(id.rawValue), .address(address)])
         }
         let changes: [MembershipChange] = moved.map { .setAddresses($0.id, [$0.address]) }

@@ -49,7 +49,7 @@ final class PeerRuns: Sendable {
             return "\(what), and start \(seen.startCounter) was seen before: its data is older than it was, or a copy"
         }
         if processRun.startCounter == seen.startCounter {
-            return "\(what), and another run had that number: its data is older than it was, or a copy"
+            return "\(what), and another process had the same start number: its data is older than it was, or a copy"
         }
         if processRun.term < seen.term {
             return "\(what), and term \(seen.term) was seen before: its data is older than it was"

@@ -151,8 +151,9 @@ package final class NodeHost: @unchecked Sendable {
         let incarnation = engine.member.incarnation.next(random: runs.own.nonce)
         storage.writeLast(incarnation, of: engine.group, recovered: greetings.recoveredHardState)
         throw NodeFailure(
-            "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); started again, it joins "
-                + "as incarnation \(incarnation), and the cluster takes it in as a learner", as: .nodeDisowned,
+            "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); after a restart, it joins as a "
+                + "learner with incarnation \(incarnation)",
+            as: .nodeDisowned,
             code: .amnesiac)
     }
 }

@@ -145,11 +145,11 @@ extension LogStorage {
     package var snapshots: (any SnapshotStore)? { (self as? any CompleteStorage)?.snapshots }
     /// The location of the data, which is checked while the node runs; nil for data in memory.
     package var place: StoragePlace? { (self as? any CompleteStorage)?.place }
-    /// Opens the counter of crashes in the machine, and counts the last process (rule C12). Nil for data in memory. A
-    /// node calls this once, when it starts.
+    /// Opens the counter of crashes in the state machine, and counts the last process (rule C12). Nil for data in
+    /// memory. A node calls this once, when it starts.
     package func openCrashCounter() -> CrashCounter? { (self as? any CompleteStorage)?.openCrashCounter() }
     /// Calls `action` when files that the last commit replaced are not needed any more (rule D9). That is at once,
-    /// unless the storage has a journal.
+    /// unless the storage has a write-ahead log.
     package func whenCopied(_ action: @escaping @Sendable () -> Void) {
         if let storage = self as? any CompleteStorage { storage.whenCopied(action) } else { action() }
     }
@@ -307,7 +307,7 @@ public struct LogBounds: Hashable, Sendable {
             if let snapshot, named.index < snapshot.index || named.term < snapshot.term {
                 throw misuse("a snapshot of \(named) cannot replace the later one of \(snapshot)")
             }
-            guard named.index >= base else { throw misuse("a snapshot of \(named) ends before it") }
+            guard named.index >= base else { throw misuse("a snapshot of \(named) ends before the start of the log") }
             snapshot = named
         }
         if let position = batch.purgeThrough, position.index > base {

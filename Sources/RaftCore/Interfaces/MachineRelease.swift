@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// The highest version that a release of a machine knows, and the version of each command.
+/// The highest version that a release of a state machine knows, and the version of each command.
 package struct MachineRelease: Sendable {
     package let version: Int
     private var name = ""
@@ -35,12 +35,12 @@ package struct MachineRelease: Sendable {
     /// (rule C10).
     func obstacle(to used: Int) -> String? {
         guard used > version else { return nil }
-        return "the cluster uses version \(used) of the machine, and this program knows only version \(version): "
+        return "the cluster uses version \(used) of the state machine, and this program knows only version \(version): "
             + "upgrade this node"
     }
 }
 
-/// A machine that passes everything on to another machine, whose type is known only at run time.
+/// A state machine that passes everything on to another state machine, whose type is known only at run time.
 package protocol MachineWrapper {
     var release: MachineRelease { get }
 }

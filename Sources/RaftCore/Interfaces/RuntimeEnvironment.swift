@@ -1,4 +1,4 @@
-/// A point on a monotonic clock that goes on while the machine sleeps, in nanoseconds from an arbitrary origin (rules
+/// A point on a monotonic clock that goes on while the host sleeps, in nanoseconds from an arbitrary origin (rules
 /// K1, K2).
 package struct Instant: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64

@@ -1,10 +1,10 @@
 import RaftCoding
 
-/// The state of a machine at one moment, from which a snapshot is written. It does not change while the machine
-/// continues.
+/// The state of a state machine at one moment, from which a snapshot is written. It does not change while the state
+/// machine continues.
 public protocol SnapshotView: Sendable {
-    /// Writes the state, in pieces of any size. Runs on a separate queue, at the same time as the machine, and may take
-    /// long.
+    /// Writes the state, in pieces of any size. Runs on a separate queue, at the same time as the state machine, and
+    /// may take long.
     ///
     /// Equal states should give equal bytes on all nodes. A new leader can then continue the transfer of the former
     /// leader.
@@ -14,7 +14,8 @@ public protocol SnapshotView: Sendable {
 /// Receives the bytes of a snapshot. After an error every further call fails too, so that an incomplete body is never
 /// taken for a complete one.
 public final class SnapshotSink {
-    /// The version of the machine that the cluster uses. Write what a program of this version can read (rule C10).
+    /// The version of the state machine that the cluster uses. Write what a program of this version can read (rule
+    /// C10).
     public let version: Int
     private let pieceSize: Int
     private let take: (UnsafeRawBufferPointer) throws -> Void
@@ -24,7 +25,7 @@ public final class SnapshotSink {
     /// Creates a sink that passes its bytes on to a function.
     /// - Parameters:
     ///   - pieceSize: The number of bytes to collect before they are passed on. Larger pieces are passed on directly.
-    ///   - version: The version of the machine.
+    ///   - version: The version of the state machine.
     ///   - take: Receives the bytes.
     public init(
         pieceSize: Int = 256 << 10, version: Int = 1, _ take: @escaping (UnsafeRawBufferPointer) throws -> Void
@@ -82,7 +83,7 @@ public final class SnapshotSink {
 public final class SnapshotSource {
     /// The number of bytes that are still to be read.
     public private(set) var remaining: UInt64
-    /// The version of the machine that the cluster used when the snapshot was written.
+    /// The version of the state machine that the cluster used when the snapshot was written.
     public let version: Int
     private let fetch: (Int) throws -> [UInt8]
     private var buffer: [UInt8] = []
@@ -91,7 +92,7 @@ public final class SnapshotSource {
     /// Creates a source that gets its bytes from a function.
     /// - Parameters:
     ///   - count: The total number of bytes.
-    ///   - version: The version of the machine.
+    ///   - version: The version of the state machine.
     ///   - fetch: Returns the next bytes: at least one, and at most the given number.
     public init(count: UInt64, version: Int = 1, _ fetch: @escaping (Int) throws -> [UInt8]) {
         remaining = count

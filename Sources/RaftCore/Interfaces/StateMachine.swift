@@ -1,9 +1,9 @@
 public import RaftCoding
 @_exported public import RaftMembership
 
-// `LogIndex` and `NodeID` are a part of the interface of machines and nodes.
+// `LogIndex` and `NodeID` are a part of the interface of state machines and nodes.
 
-/// The value that a cluster replicates: a deterministic machine that applies committed commands (§2).
+/// The value that a cluster replicates: a deterministic state machine that applies committed commands (§2).
 ///
 /// A state machine is plain synchronous code and needs no knowledge of Raft. Commands come one at a time. The same
 /// commands in the same order must give the same outputs on every node, so do not use clocks, random numbers, or the
@@ -22,36 +22,36 @@ public import RaftCoding
 /// }
 /// ```
 ///
-/// Types that are `Codable` need no codec. <doc:StateMachines> shows a larger machine.
+/// Types that are `Codable` need no codec. <doc:StateMachines> shows a larger state machine.
 public protocol StateMachine: Sendable {
     /// The type of a change that clients propose.
     associatedtype Command: Sendable
     /// The type of a command's result, which its proposer receives.
     associatedtype Output: Sendable
-    /// The type of a question that clients ask. `Never` for a machine without queries.
+    /// The type of a question that clients ask. `Never` for a state machine without queries.
     associatedtype Query: Sendable = Never
     /// The type of the answer to a query.
     associatedtype Answer: Sendable = Never
 
     /// Applies the next committed command and returns its output.
     ///
-    /// - Throws: `CommandRefused` to refuse the command: its proposer gets the reason, and the machine continues. Do
-    ///   not change the state in that case. At any other error the machine halts before this command, and the node goes
-    ///   on without it (rules C7, C11).
+    /// - Throws: `CommandRefused` to refuse the command: its proposer gets the reason, and the state machine continues.
+    ///   Do not change the state in that case. At any other error the state machine halts before this command, and the
+    ///   node goes on without it (rules C7, C11).
     mutating func apply(_ command: Command) throws -> Output
 
     /// Returns the answer to a query from the present state, without changing it.
     ///
-    /// Runs on a copy of the machine, on any thread, while the original may apply further commands. If the state is in
-    /// a class, protect it or copy it before a change.
+    /// Runs on a copy of the state machine, on any thread, while the original may apply further commands. If the state
+    /// is in a class, protect it or copy it before a change.
     ///
     /// - Throws: any error, to refuse the query. Only the caller of the query is affected.
     func answer(_ query: Query) throws -> Answer
 
-    /// Tells the machine which entry is applied next (rule C4). Default: does nothing.
+    /// Tells the state machine which entry is applied next (rule C4). Default: does nothing.
     ///
-    /// Called before each entry, including entries without a command. A machine that needs the index, the time or the
-    /// version of a command stores `entry`.
+    /// Called before each entry, including entries without a command. A state machine that needs the index, the time or
+    /// the version of a command stores `entry`.
     mutating func advance(to entry: EntryPosition)
 
     // MARK: Versions
@@ -62,7 +62,7 @@ public protocol StateMachine: Sendable {
     /// also if you rename the type. Only its first 48 bytes count.
     static var name: String { get }
 
-    /// The highest version of this machine that the program knows. Default: 1.
+    /// The highest version of this state machine that the program knows. Default: 1.
     ///
     /// A new command, another effect of an old one, and new stored state each need a new version. The cluster uses it
     /// when all members know it (rule C10): see <doc:ChangingMachines>.
@@ -75,22 +75,22 @@ public protocol StateMachine: Sendable {
 
     /// Whether applying a command takes only microseconds, so that it may run on the driver's queue. Default: false.
     ///
-    /// True saves a change of threads for each command. A slow machine would delay heartbeats there (rule P6).
+    /// True saves a change of threads for each command. A slow state machine would delay heartbeats there (rule P6).
     var isInline: Bool { get }
 
     // MARK: Snapshots
 
     /// Returns a view of the present state, from which a snapshot is written (§7). Default: the encoding of a `Codable`
-    /// machine; nil for any other.
+    /// state machine; nil for any other.
     ///
     /// No command is applied until it returns, so it must be fast: keep a large state in a structure whose copies share
-    /// their storage. Nil means that this machine has no snapshots; its log then grows without limit.
+    /// their storage. Nil means that this state machine has no snapshots; its log then grows without limit.
     func snapshot() throws -> (any SnapshotView)?
 
     /// Replaces the state with that of a snapshot.
     ///
-    /// Runs on a copy of the machine, while the original continues.
-    /// - Throws: any error if the snapshot cannot be read. The machine then halts before it, and the node goes on
+    /// Runs on a copy of the state machine, while the original continues.
+    /// - Throws: any error if the snapshot cannot be read. The state machine then halts before it, and the node goes on
     ///   without it (rule C11).
     mutating func restore(from source: SnapshotSource) throws
 
@@ -100,8 +100,8 @@ public protocol StateMachine: Sendable {
     static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) throws
 
     /// Decodes a command from `bytes`.
-    /// - Throws: an error if they are not a valid command. The machine halts before a committed command that it cannot
-    ///   decode (rule C7).
+    /// - Throws: an error if they are not a valid command. The state machine halts before a committed command that it
+    ///   cannot decode (rule C7).
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command
 
     /// Appends the encoded output to `bytes`, for remote clients and for client sessions, which repeat it when a
@@ -138,8 +138,8 @@ public protocol StateMachine: Sendable {
 
     /// Decodes a command, applies it, and passes its output to `receive`. Do not implement this function.
     ///
-    /// The framework calls it for each command of the log. The default is compiled together with the machine, where all
-    /// types are known, which makes it fast.
+    /// The framework calls it for each command of the log. The default is compiled together with the state machine,
+    /// where all types are known, which makes it fast.
     mutating func apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws
 
     /// Decodes a query, and appends the encoded answer to `answer`. Do not implement this function.
@@ -157,7 +157,7 @@ extension StateMachine {
 
     public func snapshot() throws -> (any SnapshotView)? { nil }
     public mutating func restore(from source: SnapshotSource) throws {
-        throw StorageError(.misuse, "a \(Self.self) cannot be restored from a snapshot, because it has none")
+        throw StorageError(.misuse, "a \(Self.self) cannot be restored, because it does not support snapshots")
     }
 
     @inlinable
@@ -193,7 +193,7 @@ extension StateMachine where Self: Codable {
     public mutating func restore(from source: SnapshotSource) throws { self = try source.decode() }
 }
 
-/// A snapshot of a small machine, which is encoded as a whole.
+/// A snapshot of a small state machine, which is encoded as a whole.
 struct CodableView<Machine: Codable & Sendable>: SnapshotView {
     let machine: Machine
     func write(to sink: SnapshotSink) throws { try sink.encode(machine) }
@@ -201,7 +201,7 @@ struct CodableView<Machine: Codable & Sendable>: SnapshotView {
 
 /// An error that refuses a command. ``StateMachine/apply(_:)`` throws it, and the command's proposer receives it.
 ///
-/// It must depend only on the command and the machine's state, so that it is the same on every node (rule C7).
+/// It must depend only on the command and the state machine's state, so that it is the same on every node (rule C7).
 public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible {
     /// The reason, in one line.
     public var description: String
@@ -212,7 +212,7 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     init(undecodableQuery error: any Error) { description = "the query cannot be decoded: \(error)" }
 }
 
-/// The error for a command in the log that this release of the machine cannot decode (rule C7).
+/// The error for a command in the log that this release of the state machine cannot decode (rule C7).
 @usableFromInline
 struct UndecodableCommand: Error, CustomStringConvertible {
     @usableFromInline let description: String
@@ -223,12 +223,13 @@ struct UndecodableCommand: Error, CustomStringConvertible {
     }
 }
 
-/// The position of an entry in the log, with the log's time and the version of the machine there. It is the same on
-/// every node.
+/// The position of an entry in the log, with the log's time and the version of the state machine there. It is the same
+/// on every node.
 public struct EntryPosition: Hashable, Sendable {
     /// The index of the entry.
     public let index: LogIndex
-    /// The version of the machine that the cluster uses for this entry. It decides what a command does (rule C10).
+    /// The version of the state machine that the cluster uses for this entry. It decides what a command does (rule
+    /// C10).
     public let version: Int
     private let nanoseconds: UInt64
 
@@ -238,7 +239,7 @@ public struct EntryPosition: Hashable, Sendable {
     /// Zero until the log contains an entry of a client session: only those carry a time.
     public var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
-    /// Creates a position for tests of a machine.
+    /// Creates a position for tests of a state machine.
     public init(index: LogIndex, time: Duration = .zero, version: Int = 1) {
         self.init(index: index, nanoseconds: UInt64(clamping: time.attoseconds / 1_000_000_000), version: version)
     }

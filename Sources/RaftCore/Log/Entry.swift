@@ -102,7 +102,7 @@ package struct EntryHeader: Hashable, Sendable {
 ///
 /// Code `tooNew` means that a newer release wrote the entry: the node must stop and not skip it (rule L13).
 extension StorageError {
-    package static let truncated = StorageError(.damaged, "it is shorter than its lengths say")
+    package static let truncated = StorageError(.damaged, "it is shorter than its header says")
     package static let outOfBounds = StorageError(.damaged, "its term or index is impossible")
     package static let notContiguous = StorageError(.damaged, "its index does not follow the one before")
     package static let termDecreases = StorageError(.damaged, "its term is below the one before")

@@ -26,7 +26,7 @@ extension EngineEvent {
                 fields: [.peer(candidate.id.rawValue), .term(term.rawValue)])
         case .voteRefused(let candidate, let term, let isPreVote):
             tracer.debug(
-                .voteRefused, "node \(own) refuses node \(candidate.id) its \(isPreVote ? "pre-vote" : "vote")",
+                .voteRefused, "node \(own) denies its \(isPreVote ? "pre-vote" : "vote") to node \(candidate.id)",
                 fields: [.peer(candidate.id.rawValue), .term(term.rawValue)])
         case .voteLate: break
         case .quorumLost(let term):
@@ -39,18 +39,19 @@ extension EngineEvent {
                 fields: [.peer(peer.rawValue), .index(index.rawValue)])
         case .truncated(let index, let lost):
             tracer.notice(
-                .entriesTruncated, "\(lost) uncommitted entries after \(index) give way to the leader's",
+                .entriesTruncated, "\(lost) uncommitted entries after \(index) are replaced by the leader's",
                 fields: [.index(index.rawValue), .count(lost)])
         case .peerSuspect(let peer, let index):
             tracer.error(
-                .peerSuspect, "node \(peer) no longer has entry \(index), which it acknowledged: it counts no more",
+                .peerSuspect,
+                "node \(peer) no longer has entry \(index), which it acknowledged: it no longer counts for the quorum",
                 fields: [.peer(peer.rawValue), .index(index.rawValue)])
         case .logDamaged(let tail):
             let snapshot = tail.lostSnapshot > .zero ? "the snapshot at entry \(tail.lostSnapshot) is lost: " : ""
-            let what = tail.isReadable ? "may be of another history" : "cannot be read"
+            let what = tail.isReadable ? "may belong to another history of the log" : "cannot be read"
             let alone =
                 engine.membership.voters == [engine.member.id]
-                ? "; as far as can be read it votes alone, and if it does, no other node has them: stop it, and use "
+                ? "; it seems to be the only voter, so no other node may have them: in that case stop it, and use "
                     + "the command recover or restore a backup" : ""
             tracer.error(
                 .logDamaged,
@@ -58,10 +59,11 @@ extension EngineEvent {
                     + "campaign\(alone)",
                 fields: [.index(tail.firstIndex.rawValue)])
         case .logRepaired(let index):
-            tracer.notice(.logRepaired, "the log is whole again, to entry \(index)", fields: [.index(index.rawValue)])
+            tracer.notice(.logRepaired, "the log is repaired, up to entry \(index)", fields: [.index(index.rawValue)])
         case .peerDamaged(let peer, let index):
             tracer.warning(
-                .peerDamaged, "the log of node \(peer) is damaged after entry \(index): it gets the rest again",
+                .peerDamaged,
+                "the log of node \(peer) is damaged after entry \(index): the leader sends the later entries again",
                 fields: [.peer(peer.rawValue), .index(index.rawValue)])
         case .configurationAdopted(let id, let membership):
             tracer.info(
@@ -80,33 +82,33 @@ extension EngineEvent {
         case .memberReturned(let peer):
             tracer.warning(
                 .memberReturned,
-                "node \(peer.id) came back as incarnation \(peer.incarnation), without what it had: it gets the "
-                    + "place of the former one, as a learner; promote it when its disk can be trusted",
+                "node \(peer.id) came back as incarnation \(peer.incarnation), without its data: it replaces the "
+                    + "former incarnation, as a learner; promote it when its disk can be trusted",
                 fields: [.peer(peer.id.rawValue)])
         case .outdatedIncarnationMet(let peer, let highest):
             tracer.notice(
                 .incarnationRaised,
-                "node \(peer.id) came up as incarnation \(peer.incarnation), and its id has had \(highest): if it is "
-                    + "empty, it takes a higher one; if not, its data is from an earlier incarnation: remove that "
-                    + "and the mark",
+                "node \(peer.id) started as incarnation \(peer.incarnation), but its id has already had incarnation "
+                    + "\(highest): if it has no data, it chooses a higher one; otherwise its data is outdated: delete "
+                    + "both its data and its mark",
                 fields: [.peer(peer.id.rawValue)])
         case .incarnationRaised(let former, let peer):
             tracer.notice(
                 .incarnationRaised,
-                "node \(own) came up as incarnation \(former), and node \(peer.id) knows a higher one of its id: it "
-                    + "goes on as incarnation \(engine.member.incarnation)",
+                "node \(own) started as incarnation \(former), but node \(peer.id) knows a higher incarnation of this "
+                    + "id: it continues as incarnation \(engine.member.incarnation)",
                 fields: [.peer(peer.id.rawValue)])
         case .changeEnded(.failed(let reason)), .changeEnded(.unknown(let reason)):
-            tracer.warning(.changeFailed, "a change of membership failed: \(reason)", fields: [.reason(reason)])
+            tracer.warning(.changeFailed, "a membership change failed: \(reason)", fields: [.reason(reason)])
         case .changeEnded: break
         case .transferStarted(let target, let reason):
             tracer.notice(
                 .transferStarted,
-                "node \(own) hands leadership to node \(target.id)" + (reason.map { ": \($0)" } ?? ""),
+                "node \(own) hands leadership over to node \(target.id)" + (reason.map { ": \($0)" } ?? ""),
                 fields: [.peer(target.id.rawValue)])
         case .transferEnded(.transferred(let leader)):
             tracer.notice(
-                .transferEnded, "leadership was handed to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
+                .transferEnded, "leadership was handed over to node \(leader.id)", fields: [.peer(leader.id.rawValue)])
         case .transferEnded(.failed(let reason)):
             tracer.warning(.transferFailed, "leadership was not handed over: \(reason)", fields: [.reason(reason)])
         case .transferEnded: break
@@ -129,46 +131,46 @@ extension EngineEvent {
                 fields: [.peer(peer.rawValue), .index(id.last.index.rawValue), .bytes(id.size)])
         case .snapshotInstalling(let id):
             tracer.notice(
-                .snapshotReceived, "the leader's snapshot at entry \(id) is here: it takes the place of the log",
+                .snapshotReceived, "the leader's snapshot at entry \(id) was received: it replaces the log",
                 fields: [.index(id.last.index.rawValue), .bytes(id.size)])
         case .snapshotInstalled(let id):
             tracer.notice(
-                .snapshotInstalled, "the machine has the state of the snapshot at entry \(id)",
+                .snapshotInstalled, "the state machine has the state of the snapshot at entry \(id)",
                 fields: [.index(id.last.index.rawValue), .bytes(id.size)])
         case .diskFilled(let reason):
             tracer.error(
                 .diskFull,
-                "node \(own) takes no entries: its disk is full (\(reason)); free space, and it goes on by itself",
+                "node \(own) cannot store entries: its disk is full (\(reason)); it resumes when there is space",
                 fields: [.reason(reason)])
         case .diskHasRoom:
-            tracer.notice(.diskRoom, "the disk of node \(own) has room again: it takes entries")
+            tracer.notice(.diskRoom, "the disk of node \(own) has free space again: the node stores entries again")
         case .machineHalted(let halt):
             tracer.error(
                 .machineHalted,
-                "the machine of node \(own) has halted before entry \(halt.index): \(halt.reason); the node still "
-                    + "votes and stores entries; to continue, start a program that can apply the entry",
+                "the state machine of node \(own) has halted before entry \(halt.index): \(halt.reason); the node "
+                    + "still votes and stores entries; to continue, start a program that can apply the entry",
                 fields: [.index(halt.index.rawValue), .reason(halt.reason)])
         case .machineResumed(let index):
             tracer.notice(
-                .machineResumed, "the machine of node \(own) works again: it has the state of entry \(index)",
+                .machineResumed, "the state machine of node \(own) runs again: it has the state of entry \(index)",
                 fields: [.index(index.rawValue)])
         case .peerRoomChanged(let peer, true):
             tracer.warning(
-                .peerFull, "the disk of node \(peer) is full: it gets no entries until it has room",
+                .peerFull, "the disk of node \(peer) is full: it gets no entries until it has free space",
                 fields: [.peer(peer.rawValue)])
         case .peerRoomChanged(let peer, false):
-            tracer.info(.peerRoom, "the disk of node \(peer) has room again", fields: [.peer(peer.rawValue)])
+            tracer.info(.peerRoom, "the disk of node \(peer) has free space again", fields: [.peer(peer.rawValue)])
         case .diskStalled(let milliseconds, let leadsOn):
             tracer.error(
                 .diskStalled,
                 leadsOn
                     ? "writes wait for leader \(own): its disk has not finished a write for \(milliseconds) ms, and "
                         + "the others are too few to elect another leader"
-                    : "node \(own) gives up leadership: its disk has not finished a write for \(milliseconds) ms",
-                fields: [.reason("a write is under way for \(milliseconds) ms")])
+                    : "node \(own) steps down: its disk has not finished a write for \(milliseconds) ms",
+                fields: [.reason("a write has been pending for \(milliseconds) ms")])
         case .departureGivenUp(let peer):
             tracer.warning(
-                .departureUnheard, "node \(peer) was removed and could not be told", fields: [.peer(peer.rawValue)])
+                .departureUnheard, "node \(peer) was removed and could not be notified", fields: [.peer(peer.rawValue)])
         case .clusterFormed(let cluster):
             tracer.notice(.clusterFormed, "formed cluster \(cluster)", fields: [.identity("\(cluster)")])
         case .clusterAdopted(let cluster):
@@ -188,7 +190,7 @@ extension EngineEvent {
                 fields: [.term(term.rawValue)])
         case .readsUnanswered(let leader, let count):
             tracer.info(
-                .readsUnanswered, "leader \(leader.id) has not answered: \(count) reads ask it again",
+                .readsUnanswered, "leader \(leader.id) has not answered: \(count) reads are retried",
                 fields: [.peer(leader.id.rawValue), .count(count)])
         case .protocolViolation(let reason): tracer.error(.protocolViolation, reason, fields: [.reason(reason)])
         }

@@ -65,7 +65,7 @@ struct LatencyTracker {
         appended.set(index.rawValue, at: now, count: count)
     }
 
-    /// Records that all entries up to `index` are committed, and that the machine can apply them.
+    /// Records that all entries up to `index` are committed, and that the state machine can apply them.
     /// - Parameter count: the number of newly committed entries.
     mutating func committed(through index: LogIndex, count: Int = 1, at now: Instant) {
         appended.take(through: index.rawValue, at: now, into: &commits)

@@ -49,7 +49,7 @@ struct StepTracer {
         }
         let term = engine.term
         if term != before.term {
-            tracer.debug(.termChanged, "term \(term) begins here", fields: [.term(term.rawValue)])
+            tracer.debug(.termChanged, "this node enters term \(term)", fields: [.term(term.rawValue)])
         }
         if engine.role == .leader, engine.log.last.index > before.last {
             let count = engine.log.last.index - before.last
@@ -110,7 +110,7 @@ struct StepTracer {
         guard RaftTracer.isCompiledIn(.debug) else { return }
         hasLease = holds
         tracer.debug(
-            .leaseChanged, "the lease of leader \(engine.member.id) \(holds ? "begins" : "has run out")",
+            .leaseChanged, "the lease of leader \(engine.member.id) \(holds ? "begins" : "has expired")",
             fields: [.term(engine.term.rawValue), .state(holds ? "held" : "lost")])
     }
 }

@@ -3,9 +3,9 @@ package import RaftMembership
 /// The result of a command, kept until the client has received it.
 package struct SessionResult: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
-        /// The machine's encoded output.
+        /// The state machine's encoded output.
         case output([UInt8])
-        /// The machine refused the command (rule C7), for this reason.
+        /// The state machine refused the command (rule C7), for this reason.
         case refused(String)
         /// The command was applied, but its output could not be encoded, for this reason.
         case lost(String)
@@ -74,7 +74,9 @@ struct ResultWindow: Sendable {
     ///   applied.
     mutating func add(_ result: SessionResult, keepsOutput: Bool) {
         var result = result
-        if case .output = result.outcome, !keepsOutput { result.outcome = .lost("no room for it") }
+        if case .output = result.outcome, !keepsOutput {
+            result.outcome = .lost("it exceeds the session's limit for results")
+        }
         let place = results.lastIndex { $0.serial < result.serial }.map { $0 + 1 } ?? 0
         if place < results.count, results[place].serial == result.serial { bytes -= results.remove(at: place).size }
         results.insert(result, at: place)

@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// All client sessions of a group (D§6.3, rule W4). They are part of the replicated state, like the machine.
+/// All client sessions of a group (D§6.3, rule W4). They are part of the replicated state, like the state machine.
 ///
 /// The table changes only through log entries, so that it is the same on every node at the same index. Sessions are
 /// linked in the order of their last use, which is also the order in which they expire. The cost of a change does not
@@ -141,7 +141,7 @@ package struct SessionTable: Sendable {
     }
 }
 
-// The record of client sessions, in a snapshot and in a durable machine:
+// The record of client sessions, in a snapshot and in a durable state machine:
 //
 // - version (4, 1); limits: timeout (8), sessions (4), results (4), bytes of results (4); the leaders' time (8)
 // - number of sessions (4), then each session, the least recently used first: index (8), number (8), last use (8),

@@ -4,7 +4,7 @@ import RaftMembership
 /// The binary format of a snapshot.
 ///
 /// All numbers are little-endian. A snapshot has the magic number `RSNP` (4 bytes), the version (4 bytes, value 1), the
-/// length of the framework's record (4 bytes), the record with the client sessions, and the machine's data.
+/// length of the framework's record (4 bytes), the record with the client sessions, and the state machine's data.
 package enum SnapshotBody {
     private static let magic: UInt32 = 0x504E_5352
 
@@ -36,7 +36,7 @@ package enum SnapshotBody {
         return snapshot
     }
 
-    /// Passes the machine's data to `take`, and verifies the checksum of the whole snapshot.
+    /// Passes the state machine's data to `take`, and verifies the checksum of the whole snapshot.
     package static func read(
         _ snapshot: Snapshot, from reader: any SnapshotReader, isCancelled: () -> Bool,
         _ take: (SnapshotSource) throws -> Void
@@ -61,7 +61,7 @@ package enum SnapshotBody {
                 return bytes
             }
             guard try source.read(UInt32.self) == magic else {
-                throw StorageError(.damaged, "snapshot \(snapshot.id) is damaged: it does not begin as one")
+                throw StorageError(.damaged, "snapshot \(snapshot.id) is damaged: it has no valid header")
             }
             let format = try source.read(UInt32.self)
             guard format == 1 else {
@@ -71,10 +71,12 @@ package enum SnapshotBody {
             do {
                 try take(record, source)
             } catch {
-                throw StorageError(.damaged, "snapshot \(snapshot.id) cannot be read by the machine: \(error)")
+                throw StorageError(.damaged, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
             }
             guard source.remaining == 0 else {
-                throw StorageError(.damaged, "snapshot \(snapshot.id): the machine left \(source.remaining) bytes")
+                throw StorageError(
+                    .damaged,
+                    "snapshot \(snapshot.id): `restore(from:)` did not read the last \(source.remaining) bytes")
             }
         }
         guard found == snapshot.checksum else { throw snapshot.damaged }

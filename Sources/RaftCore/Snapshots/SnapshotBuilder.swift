@@ -1,7 +1,7 @@
 import RaftMembership
 import Synchronization
 
-/// The worker that writes snapshots of the machine and restores machines from them.
+/// The worker that writes snapshots of the state machine and restores state machines from them.
 ///
 /// This may take minutes. So it has a queue of its own, and nothing else waits for it, not even transfers to peers
 /// (rule S7). It does one job at a time.
@@ -29,11 +29,12 @@ final class SnapshotBuilder: Sendable {
 
     /// Writes a snapshot of `view`. The applier calls this on its own queue.
     func take(_ order: UInt64, _ snapshot: Snapshot, from view: StateView) {
-        // After a start, a machine that stores its applied index itself may be ahead of the known commit index (rule
-        // C5). If its state were saved with another index, a node that restores it would apply entries twice, or never.
+        // After a start, a state machine that stores its applied index itself may be ahead of the known commit index
+        // (rule C5). If its state were saved with another index, a node that restores it would apply entries twice, or
+        // never.
         guard view.applied == snapshot.last.index else {
-            let positions = "is at entry \(view.applied), and the snapshot was ordered for entry \(snapshot.last)"
-            return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): ask again"))))
+            let positions = "is at entry \(view.applied), but the snapshot was requested for entry \(snapshot.last)"
+            return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): try again"))))
         }
         write(order, snapshot) { [self] writer in
             try SnapshotBody.write(
@@ -84,7 +85,7 @@ final class SnapshotBuilder: Sendable {
             })
     }
 
-    /// Restores a machine from a snapshot. Any thread may call this.
+    /// Restores a state machine from a snapshot. Any thread may call this.
     func restore(_ snapshot: Snapshot, from reader: any SnapshotReader, _ restoration: Restoration) {
         serialQueue.schedule(
             ClosureJob { [self] in
@@ -105,7 +106,7 @@ final class SnapshotBuilder: Sendable {
             })
     }
 
-    /// Returns whether the body of a snapshot is intact. If so, a failed restoration is the machine's fault.
+    /// Returns whether the body of a snapshot is intact. If so, a failed restoration is the state machine's fault.
     private func isIntact(_ snapshot: Snapshot, _ reader: any SnapshotReader) -> Bool {
         if isCancelled.load(ordering: .relaxed) { return false }
         do {
@@ -116,7 +117,7 @@ final class SnapshotBuilder: Sendable {
         }
     }
 
-    /// Releases a machine that is not needed any more. For a large state this takes time, so it runs on the builder's
-    /// queue.
+    /// Releases a state machine that is not needed any more. For a large state this takes time, so it runs on the
+    /// builder's queue.
     private func release(_ restoration: Restoration) { serialQueue.schedule(ClosureJob { restoration.release() }) }
 }

@@ -10,7 +10,7 @@ final class SnapshotService {
     private let host: NodeHost
     private let applyQueue: ApplyQueue
     private let group: GroupID
-    /// The store of the bodies; nil if the storage keeps no snapshots.
+    /// The store of the bodies; nil if the storage does not support snapshots.
     private let store: (any SnapshotStore)?
     /// The queues that were created. They stop with the node.
     private let queues = Mutex<[any SerialQueue]>([])
@@ -24,7 +24,7 @@ final class SnapshotService {
         SnapshotCarrier(store: store, group: group, serialQueue: makeQueue()) { mailbox.post($0) }
     }
 
-    private static let noStore = "this storage keeps no snapshots"
+    private static let noStore = "this storage does not support snapshots"
 
     init(of group: GroupID, on host: NodeHost, _ applyQueue: ApplyQueue) {
         self.host = host
@@ -48,8 +48,8 @@ final class SnapshotService {
             if isWitness { return builder.takePosition(order, snapshot) }
             switch result {
             case .success(let view?): builder.take(order, snapshot, from: view)
-            case .success(nil): report(.impossible("this state machine gives no snapshots"))
-            case .failure(let error): report(.failed("the state machine gave no snapshot: \(error)"))
+            case .success(nil): report(.impossible("this state machine does not support snapshots"))
+            case .failure(let error): report(.failed("the state machine could not take a snapshot: \(error)"))
             }
         }
         applyQueue.submit(request, &engine)

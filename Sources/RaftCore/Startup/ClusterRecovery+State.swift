@@ -48,7 +48,8 @@ extension ClusterRecovery {
         applier.submit(.view { outcome.take($0) })
         applier.run()
         guard let view = try outcome.view() else {
-            throw StorageError(.misuse, "this machine gives no snapshots, and a new cluster begins with one")
+            throw StorageError(
+                .misuse, "this state machine does not support snapshots, and a new cluster begins with one")
         }
         // The first entry is a configuration, which does not change the state.
         return (.view(view), max(view.applied, 1))
@@ -96,7 +97,7 @@ private final class Outcome: Sendable {
         case .entryMissing(let index):
             state.withLock { $0.failure = StorageError(.damaged, "log entry \(index) is missing") }
         case .input(.machineHalted(let halt)):
-            let message = "the machine cannot apply entry \(halt.index): \(halt.reason)"
+            let message = "the state machine cannot apply entry \(halt.index): \(halt.reason)"
             state.withLock { $0.failure = StorageError(.io, message) }
         case .failure(let failure): state.withLock { $0.failure = StorageError(.io, failure.reason) }
         default: break

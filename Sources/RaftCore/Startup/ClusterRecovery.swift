@@ -2,15 +2,15 @@ package import RaftMembership
 
 /// Turns the data of one stopped node into a new cluster with this node as its only member (rule Q1). Use it when a
 /// quorum is lost for good, or to restore a backup. `raftd recover` and `raftd restore` do this for daemons; this type
-/// is for daemons with their own machines.
+/// is for daemons with their own state machines.
 ///
 /// The new cluster has a new identity and the node a new incarnation, so that members of the old cluster do not talk to
 /// it. The new log begins with a snapshot. It contains old entries only if a durable state machine has not applied them
 /// yet. Position, configuration, identity and log change in one commit.
 /// After a crash the data belongs either to the old cluster or to the new one, and both can start.
 ///
-/// The storage is open in this process from `init` to `close`. Calls block as long as the disk and the machine do. Make
-/// one call at a time.
+/// The storage is open in this process from `init` to `close`. Calls block as long as the disk and the state machine
+/// do. Make one call at a time.
 package final class ClusterRecovery {
     /// The identity and addresses of the new cluster.
     package struct Beginning: Hashable, Sendable {
@@ -76,7 +76,7 @@ package final class ClusterRecovery {
     /// Starts a new cluster with everything that this node has. That includes uncommitted entries, because some of them
     /// may have been acknowledged.
     /// - Parameters:
-    ///   - machine: The machine in its initial state. All entries are applied to it, unless it is durable.
+    ///   - machine: The state machine in its initial state. All entries are applied to it, unless it is durable.
     ///   - acceptingDamage: Whether to continue if entries are damaged or commits are lost. Only the entries before
     ///     the first such place are then used.
     /// - Returns: The first snapshot of the new cluster.
@@ -150,8 +150,8 @@ package final class ClusterRecovery {
     /// - Parameters:
     ///   - backup: The description of the backup's snapshot.
     ///   - body: The bytes of the snapshot.
-    ///   - machine: The machine in its initial state. It is restored from the backup, so that an unreadable backup is
-    ///     refused here.
+    ///   - machine: The state machine in its initial state. It is restored from the backup, so that an unreadable
+    ///     backup is refused here.
     /// - Returns: The first snapshot of the new cluster.
     /// - Throws: `StorageError`. Nothing was changed then, unless the message says so.
     @discardableResult
@@ -212,11 +212,14 @@ package final class ClusterRecovery {
         let incarnation = highest.next(random: beginning.cluster.low)
         guard position.term.rawValue < maximumWireValue, position.index.rawValue < maximumWireValue,
             incarnation > highest
-        else { throw StorageError(.damaged, "terms, indices or incarnations are used up at \(end)") }
+        else {
+            throw StorageError(.damaged, "the term, the index or the incarnation has reached its maximum at \(end)")
+        }
         let known = before.members.first { $0.member.id == node }?.addresses ?? []
         let addresses = beginning.addresses.isEmpty ? known : beginning.addresses
         guard !addresses.isEmpty else {
-            throw StorageError(.misuse, "node \(node) has no address: say where other members will reach it")
+            throw StorageError(
+                .misuse, "node \(node) has no address: set the address at which other members will reach it")
         }
         let membership = try Membership(
             members: [
@@ -236,7 +239,7 @@ package final class ClusterRecovery {
         _ write: (any SnapshotWriter) throws -> Snapshot
     ) throws -> Snapshot {
         guard let store = storage.snapshots else {
-            throw StorageError(.misuse, "this storage keeps no snapshots, and a new cluster begins with one")
+            throw StorageError(.misuse, "this storage does not support snapshots, and a new cluster begins with one")
         }
         let writer = try store.create(for: .first)
         let whole: Snapshot
@@ -256,7 +259,7 @@ package final class ClusterRecovery {
             try mark?.write(NodeMark(hard, last: last))
         } catch {
             throw StorageError(
-                .io, "cluster \(whole.cluster) has begun, but the node's mark could not be written: \(error)")
+                .io, "cluster \(whole.cluster) was created, but the node's mark could not be written: \(error)")
         }
         return whole
     }

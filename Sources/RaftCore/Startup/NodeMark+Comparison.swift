@@ -26,7 +26,7 @@ extension NodeMark {
         return StorageError(
             .amnesiac,
             "\(difference) (mark \(location): \(self)): \(Self.consequence); "
-                + "\(Self.wayToBeginAnew(data: data, mark: location)), never the mark alone")
+                + Self.wayToBeginAnew(data: data, mark: location))
     }
 
     private func whenEmpty(_ location: String, _ data: String?) -> StorageError {
@@ -75,11 +75,11 @@ extension NodeMark {
 
     /// Returns the instructions for giving up the old data and starting over.
     static func wayToBeginAnew(data: String?, mark: String) -> String {
-        "to begin anew, remove \(data ?? "its data") and \(mark)"
+        "to start as a new node, delete both \(data ?? "its data") and \(mark)"
     }
 
     /// The consequences of missing data, and what to do.
     static let consequence =
-        "this node may have given votes or confirmed entries that it no longer has, so it takes no part in the cluster "
-        + "as the former member; put back the data that it last ran on if that still exists"
+        "this node may have given votes or confirmed entries that it no longer has, so it cannot rejoin the cluster as "
+        + "the same member; put back its latest data if that still exists"
 }

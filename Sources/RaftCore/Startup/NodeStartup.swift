@@ -82,8 +82,8 @@ package struct NodeStartup: Sendable {
         else { return }
         throw StorageError(
             .damaged,
-            "\(recovered.fault ?? "the log is damaged"), and this node is the only voter, so no other has the data: "
-                + "the command recover shows what can be saved; or restore a backup"
+            "\(recovered.fault ?? "the log is damaged"), and this node is the only voter, so no other node has the "
+                + "data: the command recover shows what can be saved; or restore a backup"
         )
     }
 
@@ -101,7 +101,7 @@ package struct NodeStartup: Sendable {
         guard logged?.membership.voters != [mark.member.id] else {
             throw StorageError(
                 .amnesiac,
-                "\(amnesia.error.message); this node is the only voter, so no other can accept it again: to continue "
+                "\(amnesia.error.message); this node is the only voter, so no other node can add it again: to continue "
                     + "with the data that it has, run the command "
                     + "recover --survivor \(mark.member.id) --confirm \(cluster) --accept amnesia")
         }
@@ -151,14 +151,14 @@ package struct NodeStartup: Sendable {
         return MarkedStorage(storage, mark: mark, node: node, tracer: tracer)
     }
 
-    /// Opens the counter of crashes in the machine, and reports the last one.
+    /// Opens the counter of crashes in the state machine, and reports the last one.
     private func openCrashCounter(in storage: any LogStorage) -> CrashCounter {
         guard let crashes = storage.openCrashCounter() else { return CrashCounter() }
         if let crash = crashes.lastCrash {
             tracer.warning(
                 .machineCrashed,
-                "the last process ended while the machine \(crash): this was crash \(crashes.count) there, and after "
-                    + "\(CrashCounter.limit) the machine halts",
+                "the process crashed while the state machine \(crash): this was crash \(crashes.count) at that entry, "
+                    + "and after \(CrashCounter.limit) the state machine halts",
                 fields: [.index(crash.index.rawValue), .count(Int(crashes.count))])
         }
         return crashes

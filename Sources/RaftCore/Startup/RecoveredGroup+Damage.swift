@@ -48,7 +48,7 @@ extension RecoveredGroup {
         tail.append(terms)
         if let damage { tail.append(damage) }
         rest.damage = tail
-        rest.fault = fault ?? "entry \(proven.next) may belong after another entry than the one before it"
+        rest.fault = fault ?? "entry \(proven.next) may belong to another history of the log than the entry before it"
         rest.configurations = configurations.filter { $0.id.index <= proven }
         rest.detached = configurations.filter { $0.id.index > proven } + detached
         return rest

@@ -10,7 +10,7 @@ package import RaftMembership
 /// - numbers of snapshot requests: they are only compared with the one request in progress;
 /// - the number of appended bytes: only policies use it, and a model's logs are small;
 /// - disk space and damage: no disk in a model is full or damaged;
-/// - halted machines: no machine in a model halts;
+/// - halted state machines: no state machine in a model halts;
 /// - leases, promises and reads on followers: they depend on clocks, and no model uses them;
 /// - formation: a model begins with a formed cluster;
 /// - versions: in a model all nodes run the same release;

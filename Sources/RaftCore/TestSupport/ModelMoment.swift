@@ -20,7 +20,7 @@ package enum ModelMoment: UInt8, CaseIterable, Sendable {
     case silence
     /// Idle peers must be told the commit index.
     case commitNotice
-    /// A transfer of leadership has taken too long.
+    /// A handover has taken too long.
     case transfer
 
     package var isDeadline: Bool { self != .recent && self != .late }

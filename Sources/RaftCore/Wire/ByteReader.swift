@@ -94,18 +94,18 @@ package struct WireError: Error, Hashable, Sendable, CustomStringConvertible {
         WireError(description: "has more bytes after byte \(offset)")
     }
     package static func outOfBounds(_ offset: Int) -> WireError {
-        WireError(description: "holds an impossible number at byte \(offset)")
+        WireError(description: "has an invalid number at byte \(offset)")
     }
     package static func tooLong(_ offset: Int) -> WireError {
-        WireError(description: "holds a length over the limit at byte \(offset)")
+        WireError(description: "has a length over the limit at byte \(offset)")
     }
     package static func notUTF8(_ offset: Int) -> WireError {
-        WireError(description: "holds text that is not UTF-8 before byte \(offset)")
+        WireError(description: "has text that is not UTF-8 before byte \(offset)")
     }
     package static func unknownKind(_ kind: UInt8) -> WireError {
-        WireError(description: "is of the unknown kind \(kind)")
+        WireError(description: "has the unknown kind \(kind)")
     }
     package static func badEntry(_ why: StorageError) -> WireError {
-        WireError(description: "holds a bad entry: \(why)")
+        WireError(description: "has an invalid entry: \(why)")
     }
 }

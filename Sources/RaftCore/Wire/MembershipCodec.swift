@@ -11,7 +11,7 @@ package struct ConfigurationPayload: Hashable, Sendable {
     }
 }
 
-// The versions that a node knows take 8 bytes: feature level (4), version of the machine (4).
+// The versions that a node knows take 8 bytes: feature level (4), version of the state machine (4).
 
 extension ByteWriter {
     package mutating func write(_ versions: Versions) {
@@ -44,7 +44,7 @@ extension ByteReader {
 /// configuration is left; others zero), number of addresses (1), each address (2-byte
 /// length and UTF-8) · number of voters (2), their ids (8 each) · 1 when joint, else 0 (1); when joint the number of
 /// outgoing voters (2) and their ids · number of highest incarnations (2), each id (8) and incarnation (8) · version of
-/// the machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
+/// the state machine (4) · name of the state machine, unless it is empty (2-byte length and UTF-8).
 package enum MembershipCodec {
     package static let maximumMembers = Membership.maximumMembers
     /// The size of the longest name of a state machine.

@@ -119,7 +119,7 @@ package struct VoteRequest: Hashable, Sendable {
     package var isPreVote: Bool
     /// The last entry of the sender's log (§5.4.1).
     package var last: LogID
-    /// The term of the leader that transfers its leadership to the sender (D§3.10); zero for an ordinary election.
+    /// The term of the leader that hands its leadership over to the sender (D§3.10); zero for an ordinary election.
     /// Voters in that term or an earlier one then do not insist on their present leader (rule T2).
     package var transferredFrom = Term.zero
 }
@@ -207,7 +207,7 @@ package struct HeartbeatReply: Hashable, Sendable {
     /// A promise as in ``AppendReply``.
     package var promise: UInt64 = 0
     package var lacksRoom = false
-    /// Whether the sender's machine has halted (rule C11).
+    /// Whether the sender's state machine has halted (rule C11).
     package var isHalted = false
     package var fitness = Fitness()
 }
@@ -258,8 +258,8 @@ package struct InstallSnapshotReply: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         /// The number of bytes of the body that are written; the full size while the snapshot is being installed.
         case wants(UInt64)
-        /// The machine has the state, possibly from before, or has halted (rule C11). The log is durable up to this
-        /// index (rules S2, S3).
+        /// The state machine has the state, possibly from before, or has halted (rule C11). The log is durable up to
+        /// this index (rules S2, S3).
         case installed(LogIndex)
     }
     package var term: Term
@@ -268,12 +268,12 @@ package struct InstallSnapshotReply: Hashable, Sendable {
     package var outcome: Outcome
 }
 
-/// Asks the receiver to start an election at once, because the leader transfers its leadership (D§3.10).
+/// Asks the receiver to start an election at once, because the leader hands its leadership over (D§3.10).
 package struct TimeoutNow: Hashable, Sendable {
     package var term: Term
     /// The last entry of the leader's log. The receiver has all of it (rule T2).
     package var last: LogID
-    /// Whether a caller asked for the transfer, so that the receiver keeps leadership whatever its priority (rule T3).
+    /// Whether a caller asked for the handover, so that the receiver keeps leadership whatever its priority (rule T3).
     package var isChosen = false
 }
 

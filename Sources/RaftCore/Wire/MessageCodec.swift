@@ -307,11 +307,11 @@ package enum MessageCodec {
                 snapshot = try Snapshot(decoding: header)
             } catch {
                 if error.code == .tooNew { throw FutureMessage(term: term, reason: "\(error)") }
-                throw WireError(description: "holds no valid snapshot: \(error)")
+                throw WireError(description: "has an invalid snapshot: \(error)")
             }
             let bytes = [UInt8](try reader.readRaw(Int(try reader.read(UInt32.self))))
             guard offset <= snapshot.size, UInt64(bytes.count) <= snapshot.size - offset else {
-                throw WireError(description: "holds bytes past the end of the snapshot")
+                throw WireError(description: "has bytes past the end of the snapshot")
             }
             return .installSnapshot(
                 InstallSnapshot(term: term, stream: stream, snapshot: snapshot, offset: offset, bytes: bytes))

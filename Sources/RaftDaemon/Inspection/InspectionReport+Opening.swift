@@ -42,7 +42,7 @@ extension InspectionReport {
         var isSnapshotIntact = false
         if let snapshot = found.snapshot {
             do {
-                guard let bodies else { throw StorageError(.missing, "the storage keeps no snapshots") }
+                guard let bodies else { throw StorageError(.missing, "the storage does not support snapshots") }
                 try snapshot.verify(try bodies.open(snapshot.id, of: .first))
                 isSnapshotIntact = true
             } catch {

@@ -103,7 +103,7 @@ final class ServiceReporter: Sendable {
         guard isFirst, let notifier else { return }
         alarms.cancel(ServiceAlarm.timeout)
         alarms.cancel(ServiceAlarm.status)
-        let why = failure.map { "has stopped itself: \($0)".onOneLine }
+        let why = failure.map { "stopped after an error: \($0)".onOneLine }
         notifier.post(
             .state, "STOPPING=1", "STATUS=\(why ?? "stopping: hands over leadership and sends pending answers")")
     }

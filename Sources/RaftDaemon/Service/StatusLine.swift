@@ -9,7 +9,7 @@ enum StatusLine {
         switch metrics.role {
         case _ where metrics.membership.isEmpty: return "does not belong to a cluster yet"
         case .removed: text = "was removed from the cluster"
-        case .fenced: text = "has stopped itself: \(metrics.failure ?? "see its log")"
+        case .fenced: text = "stopped after an error: \(metrics.failure ?? "see its log")"
         case .leader:
             let peers = metrics.peers.map { peer(of: metrics, $0) }
             text = (["leader in term \(metrics.term)"] + peers).joined(separator: "; ")

@@ -136,7 +136,7 @@ final class ClusterCore: @unchecked Sendable {
         end(process, "killed")
     }
 
-    /// Handles a process that has stopped itself with a reason.
+    /// Handles a process that stopped after an error with a reason.
     func stopped(_ node: SimulatedNode, _ reason: String) {
         guard let process = node.process else { return }
         node.fate = .stopped(reason)

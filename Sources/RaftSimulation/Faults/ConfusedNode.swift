@@ -88,7 +88,7 @@ final class ConfusedNode {
         let other = core.nodes[Int(core.seed % UInt64(core.nodes.count))]
         guard other !== node, let receiver = node.process?.receiver else { return }
         // For all codes except one, the transport reports no more than this.
-        receiver.unreachable(other.id, "memory:\(other.id) refuses this node")
+        receiver.unreachable(other.id, "memory:\(other.id) refuses to talk to this node")
         if word == .amnesia {
             receiver.refusedAsAmnesiac(by: other.id, "node \(node.id) shows start 1, and start 9 was seen before")
         }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import RaftCore
 
-/// A machine on the driver's queue, which the driver calls directly.
+/// A state machine on the driver's queue, which the driver calls directly.
 @Suite("Direct calls of the applier")
 struct ApplierTests {
     private let environment = ManualEnvironment()
@@ -14,7 +14,7 @@ struct ApplierTests {
 
     init() {
         applier = Self.applier(environment, reports, isInline: true)
-        // With its first job, the applier asks the machine whether it is durable.
+        // With its first job, the applier asks the state machine whether it is durable.
         applier.submit(.beat)
         applier.run()
     }
@@ -98,7 +98,10 @@ struct ApplierTests {
         #expect(outputs.values == [1, 2] && reports.values == [2])
     }
 
-    @Test("If the machine fails, it halts before the entry, and every waiter of the batch gets a result (C7, C11, W1)")
+    @Test(
+        "If the state machine fails, it halts before the entry, and every waiter of the batch gets a result (C7, C11, "
+            + "W1)"
+    )
     func failure() {
         var waiters = waiters(from: 1, count: 4)
         var isAtOnce = applier.apply(batch(from: 1, [5, 254, 6]), &waiters)
@@ -112,7 +115,7 @@ struct ApplierTests {
         #expect(outputs.values == [1] && outputs.results.count == 4)
     }
 
-    @Test("If storage cannot read entries, the report says so, and does not blame the machine")
+    @Test("If storage cannot read entries, the report says so, and does not blame the state machine")
     func unreadableEntries() {
         let storage = CountingStorage()
         storage.fail(StorageError(.io, "the disk is gone"))
@@ -125,7 +128,7 @@ struct ApplierTests {
         #expect(outputs.errors.map(\.code) == [.failed])
     }
 
-    /// A machine that fails at command 13 unless it is corrected.
+    /// A state machine that fails at command 13 unless it is corrected.
     private struct Fragile: StateMachine, Codable {
         struct Defect: Error {}
         var isCorrected = false
@@ -139,7 +142,7 @@ struct ApplierTests {
         }
     }
 
-    @Test("A halted machine takes no snapshot, and works again with a state that contains the entry (C11)")
+    @Test("A halted state machine takes no snapshot, and works again with a state that contains the entry (C11)")
     func restored() throws {
         let broken = SessionBench(Fragile())
         for command in [1, 13, 2] { _ = try broken.propose(command, nil) }
@@ -159,7 +162,7 @@ struct ApplierTests {
         #expect(try broken.propose(1, nil)?.get().output == 20)
     }
 
-    @Test("The machine halts before an entry at which three processes have crashed (C12)")
+    @Test("The state machine halts before an entry at which three processes have crashed (C12)")
     func crashedAtEntry() throws {
         let broken = SessionBench(Adder(), crashes: .crashed(at: .applying(2)))
         let corrected = SessionBench(Adder())
@@ -167,25 +170,30 @@ struct ApplierTests {
             _ = try broken.propose(command, nil)
             _ = try corrected.propose(command, nil)
         }
-        #expect(broken.failures == ["2: the program has ended 3 times while the machine applied entry 2"])
+        #expect(broken.failures == ["2: the process crashed 3 times while the state machine applied entry 2"])
         try broken.install(try corrected.view(), log: corrected.log)
         #expect(try broken.look().total == 6)
     }
 
-    @Test("The machine halts before a snapshot at which three processes have crashed, and restores a later one (C12)")
+    @Test(
+        "The state machine halts before a snapshot at which three processes have crashed, and restores a later one "
+            + "(C12)"
+    )
     func crashedAtSnapshot() throws {
         let broken = SessionBench(Adder(), crashes: .crashed(at: .restoring(1)))
         let corrected = SessionBench(Adder())
         _ = try corrected.propose(1, nil)
         try broken.install(try corrected.view(), log: corrected.log)
         #expect(
-            broken.failures == ["1: the program has ended 3 times while the machine restored the snapshot at entry 1"])
+            broken.failures == [
+                "1: the process crashed 3 times while the state machine restored the snapshot at entry 1"
+            ])
         _ = try corrected.propose(2, nil)
         try broken.install(try corrected.view(), log: corrected.log)
         #expect(try broken.look().total == 3)
     }
 
-    /// A machine that records what the next start would find if the process crashed during a command.
+    /// A state machine that records what the next start would find if the process crashed during a command.
     private struct Observer: StateMachine {
         let crashes: CrashCounter
         private(set) var found: [LogIndex] = []
@@ -199,7 +207,7 @@ struct ApplierTests {
         }
     }
 
-    @Test("The crash counter has the index of a command only while the machine applies it (C12)")
+    @Test("The crash counter has the index of a command only while the state machine applies it (C12)")
     func recorded() throws {
         let crashes = CrashCounter()
         crashes.start(program: 1)
@@ -210,7 +218,7 @@ struct ApplierTests {
         #expect(crashes.lastCrash == nil)
     }
 
-    @Test("A machine with its own queue is never called on the driver's queue")
+    @Test("A state machine with its own queue is never called on the driver's queue")
     func ownQueue() {
         let applier = Self.applier(environment, reports, isInline: false)
         var waiters = waiters(from: 1, count: 1)

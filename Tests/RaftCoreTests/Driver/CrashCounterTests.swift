@@ -19,7 +19,7 @@ extension CrashCounter {
     }
 }
 
-@Suite("Counting crashes of the machine")
+@Suite("Counting crashes of the state machine")
 struct CrashCounterTests {
     private let counter = CrashCounter()
 
@@ -37,7 +37,7 @@ struct CrashCounterTests {
         #expect(counter.barrier == .applying(7))
     }
 
-    @Test("Crashes at other entries, and outside of the machine, do not count (C12)")
+    @Test("Crashes at other entries, and outside of the state machine, do not count (C12)")
     func elsewhere() {
         counter.crash(at: .applying(7))
         counter.crash(at: .applying(7))

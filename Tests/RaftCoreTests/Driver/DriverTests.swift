@@ -30,7 +30,8 @@ struct DriverTests {
         #expect(bench.storage.commits.dropFirst(before) == [1] && bench.proposals.values == [1, 2, 3])
     }
 
-    @Test("A proposal returns the machine's output after its write is durable (W1, D1)", arguments: [true, false])
+    @Test(
+        "A proposal returns the state machine's output after its write is durable (W1, D1)", arguments: [true, false])
     func committed(_ isInline: Bool) throws {
         let bench = try DriverBench(isInline: isInline)
         bench.lead()
@@ -139,7 +140,7 @@ struct DriverTests {
             machine: ListMachine(isInline: true), applied: 0, serialQueue: serialQueue, isInline: true,
             storage: CountingStorage(),
             group: .first, options: EngineOptions(), report: { _ in })
-        // The entries were replaced by a snapshot, which the machine must restore first.
+        // The entries were replaced by a snapshot, which the state machine must restore first.
         applier.submit(.apply(through: 5, entries: [], waiters: WaiterQueue()))
         applier.submit(.view { _ in views.append(.success(1)) })
         applier.run()
@@ -228,7 +229,7 @@ struct DriverTests {
                 + "have an older release, or no connection to this node")
     }
 
-    @Test("A refused command is committed, and the machine continues (C7)")
+    @Test("A refused command is committed, and the state machine continues (C7)")
     func refusedCommands() throws {
         let bench = try DriverBench()
         bench.lead()
@@ -239,7 +240,7 @@ struct DriverTests {
         #expect(bench.engine.halt == nil)
     }
 
-    @Test("A machine halts before a committed command that it cannot decode (C7)")
+    @Test("A state machine halts before a committed command that it cannot decode (C7)")
     func undecodable() throws {
         let bench = try DriverBench()
         bench.lead()
@@ -256,7 +257,8 @@ struct DriverTests {
     }
 
     @Test(
-        "A machine that fails halts, its node keeps running, and every call ends (C7, C11)", arguments: [true, false])
+        "A state machine that fails halts, its node keeps running, and every call ends (C7, C11)",
+        arguments: [true, false])
     func brokenMachine(_ isInline: Bool) throws {
         let bench = try DriverBench(isInline: isInline)
         bench.lead()
@@ -278,7 +280,7 @@ struct DriverTests {
         #expect(bench.engine.log.last.index == 5)
     }
 
-    @Test("A follower whose machine has halted names the leader to its callers (C11)", arguments: [true, false])
+    @Test("A follower whose state machine has halted names the leader to its callers (C11)", arguments: [true, false])
     func haltedFollower(_ isInline: Bool) throws {
         let bench = try DriverBench(TestEngine.three, isInline: isInline)
         var builder = EntryBatchBuilder(firstIndex: 2)
@@ -291,7 +293,7 @@ struct DriverTests {
         bench.environment.driver.run()
         bench.environment.storage.run()
         bench.environment.driver.run()
-        // A machine with a queue of its own gets this read before the driver knows that it has halted.
+        // A state machine with a queue of its own gets this read before the driver knows that it has halted.
         bench.read(.anyAge)
         bench.settle()
         bench.propose(5)
@@ -303,7 +305,7 @@ struct DriverTests {
         #expect(bench.reads.errors.map(\.leader?.id) == [3, 3])
     }
 
-    @Test("The machine gets every index once and in order (C4)")
+    @Test("The state machine gets every index once and in order (C4)")
     func everyIndex() throws {
         let bench = try DriverBench()
         bench.lead()
@@ -316,7 +318,7 @@ struct DriverTests {
         #expect(bench.engine.appliedIndex == 5)
     }
 
-    @Test("A read contains all writes that were acknowledged before it, even if the machine is slow (R1)")
+    @Test("A read contains all writes that were acknowledged before it, even if the state machine is slow (R1)")
     func readAfterWrite() throws {
         let bench = try DriverBench(isInline: false)
         bench.lead()

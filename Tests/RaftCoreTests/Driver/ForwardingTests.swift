@@ -18,7 +18,8 @@ struct ForwardingTests {
     }
 
     @Test(
-        "A follower forwards commands, and returns the outputs of its own machine (W6, W7)", arguments: [true, false])
+        "A follower forwards commands, and returns the outputs of its own state machine (W6, W7)",
+        arguments: [true, false])
     func forwards(isInline: Bool) throws {
         let bench = try Self.follower(isInline: isInline)
         bench.propose(7, 8)
@@ -243,7 +244,7 @@ struct ForwardingTests {
             .diskFull: .diskFull, .quorumFull: .diskFull, .halted: .halted,
         ]
         #expect(error.code == codes[obstacle, default: .notLeader] && error.leader?.id == 2)
-        #expect(error.message.hasPrefix("node 2 leads, but takes no commands from node 1: "))
+        #expect(error.message.hasPrefix("node 2 is the leader, but accepts no commands from node 1: "))
         bench.hear()
         bench.propose(9)
         bench.settle()

@@ -3,9 +3,9 @@ import Testing
 
 @testable import RaftCore
 
-@Suite("A machine and the version that the cluster uses")
+@Suite("A state machine and the version that the cluster uses")
 struct MachineVersionTests {
-    /// A machine that remembers the version of each entry, and knows two.
+    /// A state machine that remembers the version of each entry, and knows two.
     struct Chronicle: StateMachine, Codable {
         static var version: Int { 2 }
         private(set) var versions: [Int] = []
@@ -43,7 +43,7 @@ struct MachineVersionTests {
     @Test("It halts before a configuration whose version it does not know (C10, C11)")
     func tooOld() throws {
         let reason =
-            "the cluster uses version 3 of the machine, and this program knows only version 2: upgrade this node"
+            "the cluster uses version 3 of the state machine, and this program knows only version 2: upgrade this node"
         let bench = SessionBench(Chronicle())
         Self.append(1, to: bench)
         Self.append(3, to: bench)
@@ -59,7 +59,7 @@ struct MachineVersionTests {
         #expect(restored.failures == ["1: \(reason)"])
     }
 
-    @Test("A durable machine with a state of a later version halts at the start (C5, C10, C11)")
+    @Test("A durable state machine with a state of a later version halts at the start (C5, C10, C11)")
     func durable() throws {
         func failures(_ version: Int) throws -> [String] {
             var state = ApplierState(applied: 5)
@@ -76,7 +76,7 @@ struct MachineVersionTests {
         #expect(halts.count == 1 && halts[0].hasPrefix("6: ") && halts[0].hasSuffix("version 1: upgrade this node"))
     }
 
-    /// A durable machine that knows two versions, and returns the one in use.
+    /// A durable state machine that knows two versions, and returns the one in use.
     private struct Archive: DurableStateMachine {
         static var version: Int { 2 }
         let disk: LedgerDisk
@@ -91,7 +91,8 @@ struct MachineVersionTests {
         mutating func makeDurable(_ state: DurableState) throws { try disk.write(0, state) }
     }
 
-    @Test("A durable machine continues with its version, even if the log has lost the configuration (C5, C10, D3)")
+    @Test(
+        "A durable state machine continues with its version, even if the log has lost the configuration (C5, C10, D3)")
     func lostConfiguration() throws {
         let disk = LedgerDisk()
         let first = SessionBench(Archive(disk))

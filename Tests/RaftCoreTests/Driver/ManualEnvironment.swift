@@ -123,7 +123,7 @@ final class RecordingTransport: Transport {
     }
 }
 
-/// A machine that records its commands. It refuses command 255, and fails at command 254.
+/// A state machine that records its commands. It refuses command 255, and fails at command 254.
 struct ListMachine: StateMachine {
     struct Broken: Error {}
     var commands: [UInt8] = []

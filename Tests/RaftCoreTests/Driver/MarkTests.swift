@@ -108,7 +108,7 @@ struct DriverMarkTests {
         bench.settle()
         let error = try #require(bench.failures.errors.first)
         #expect(error.code == .amnesiac && error.outcome == .unknown && !error.message.contains("\n"))
-        #expect(error.message.contains("start 6 was seen before") && error.message.contains("takes no part"))
+        #expect(error.message.contains("start 6 was seen before") && error.message.contains("cannot rejoin"))
         #expect(bench.engine.hasFailed && bench.proposals.errors.map(\.outcome) == [.unknown])
         _ = bench.transport.take()
         bench.receive(.heartbeat(Heartbeat(term: 9, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
@@ -248,7 +248,7 @@ struct PeerRunsTests {
         Case(
             testDescription: "the same start number of another run", seen: [processRun(4, 2, term: 4)],
             shown: processRun(4, 3, term: 9),
-            objection: "another run had that number"),
+            objection: "another process had the same start number"),
         Case(
             testDescription: "a later start in an earlier term",
             seen: [processRun(4, 2, term: 4), processRun(4, 2, term: 7)],

@@ -5,7 +5,7 @@ import Testing
 /// Rule R4: after a read was executed, the driver checks again whether its result is still valid.
 @Suite("The second check of a read")
 struct ReadGateTests {
-    /// Returns a leader with a lease, whose machine has its own queue.
+    /// Returns a leader with a lease, whose state machine has its own queue.
     static func leader() throws -> DriverBench {
         let bench = try DriverBench(TestEngine.three, isInline: false)
         bench.lead()
@@ -37,7 +37,7 @@ struct ReadGateTests {
         let bench = try Self.leader()
         bench.read(.lease)
         bench.environment.driver.run()
-        // The lease ends before the machine executes the read.
+        // The lease ends before the state machine executes the read.
         bench.environment.set(bench.environment.now() + 1_000_000_000)
         _ = bench.transport.take()
         bench.settle()

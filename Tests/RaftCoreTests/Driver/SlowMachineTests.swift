@@ -3,9 +3,9 @@ import Testing
 
 @testable import RaftCore
 
-@Suite("A slow machine on the driver's queue")
+@Suite("A slow state machine on the driver's queue")
 struct SlowMachineTests {
-    /// A machine that takes a millisecond for each command.
+    /// A state machine that takes a millisecond for each command.
     private struct Slow: StateMachine {
         let environment: ManualEnvironment
         var commands: [UInt8] = []

@@ -58,7 +58,7 @@ struct StatisticsTests {
         #expect(bench.driver.observer.finalMetrics?.proposals == counts(accepted: 2, rejected: 2))
     }
 
-    @Test("A proposal counts as unknown if its disk or machine fails (W1, W2)", arguments: [true, false])
+    @Test("A proposal counts as unknown if its disk or state machine fails (W1, W2)", arguments: [true, false])
     func unknown(_ isInline: Bool) throws {
         let failing = try DriverBench(isInline: isInline)
         failing.lead()
@@ -73,7 +73,7 @@ struct StatisticsTests {
         breaking.settle()
         #expect(statistics(breaking).proposals == counts(accepted: 3, unknown: 2))
 
-        // A command that the machine refuses is committed, so its outcome is known.
+        // A command that the state machine refuses is committed, so its outcome is known.
         let refusing = try DriverBench(isInline: isInline)
         refusing.lead()
         refusing.propose(255)
@@ -204,7 +204,7 @@ struct StatisticsTests {
         status.failure = "the disk is gone"
         #expect(
             status.description
-                == healthy + ", disk full, machine halted before entry 7, stopped: the disk is gone")
+                == healthy + ", disk full, state machine halted before entry 7, stopped: the disk is gone")
     }
 
     @Test("The entries of a restored snapshot count neither as committed nor as applied")

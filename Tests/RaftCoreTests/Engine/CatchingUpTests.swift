@@ -39,7 +39,7 @@ struct CatchingUpTests {
     func refusedCall() throws {
         var leader = try Self.joining()
         let refused = leader.change(TestEngine.added(4), call: 2)
-        #expect(refused.outcomes == [.failed("node 4 is a member already")])
+        #expect(refused.outcomes == [.failed("node 4 is already a member")])
         #expect(leader.engine.change?.id.rawValue == 1)
         #expect(leader.settle([2, 4]).outcomes.first?.membership?.voters == [1, 2, 3, 4])
     }
@@ -51,7 +51,7 @@ struct CatchingUpTests {
         #expect(ended.outcomes.count == 1)
         #expect(
             ended.outcomes.first?.unknown
-                == "node 4 makes no progress with catching up; node 4 will vote once caught up, unless removed")
+                == "node 4 makes no progress in catching up; node 4 will vote once caught up, unless removed")
         // When the learner answers again, it becomes a voter without another call.
         leader.settle([2, 4])
         #expect(leader.engine.membership.voters == [1, 2, 3, 4] && !leader.engine.membership.isJoint)
@@ -87,7 +87,7 @@ struct CatchingUpTests {
         let ended = Self.slowRounds(&leader, 10)
         #expect(
             ended.outcomes.first?.unknown
-                == "node 4 does not keep up with what is proposed; node 4 will vote once caught up, unless removed")
+                == "node 4 cannot keep up with new entries; node 4 will vote once caught up, unless removed")
         #expect(leader.engine.membership.kind(of: 4) == .learner)
         leader.settle([2, 4])
         #expect(leader.engine.membership.voters == [1, 2, 3, 4])

@@ -144,7 +144,7 @@ struct DiskFullTests {
         #expect(!follower.engine.room.isFull && follower.engine.log.flushed == 2)
     }
 
-    @Test("A node with a full disk accepts no leadership transfer, and campaigns with the lowest priority (D4)")
+    @Test("A node with a full disk accepts no handover, and campaigns with the lowest priority (D4)")
     func campaigns() throws {
         var follower = try fullFollower()
         let handover = TimeoutNow(term: 2, last: follower.engine.log.last)
@@ -196,7 +196,7 @@ struct DiskFullTests {
         #expect(leader.engine.handover?.target.id == 2, "now the others can commit without it")
     }
 
-    @Test("Leadership is never transferred to a node with a full disk, even on request (D4)")
+    @Test("Leadership is never handed over to a node with a full disk, even on request (D4)")
     func transferRefused() throws {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
@@ -204,7 +204,7 @@ struct DiskFullTests {
         leader.full(2, at: 2)
         let effects = leader.transfer(to: 2)
         #expect(effects.timeoutNows.isEmpty)
-        #expect(effects.outcomes == [.failed("the disk of node 2 is full: it could take no entries")])
+        #expect(effects.outcomes == [.failed("the disk of node 2 is full: it cannot store entries")])
         #expect(leader.transfer(to: nil, call: 2).messages.map(\.to.id) == [3])
     }
 
@@ -223,7 +223,7 @@ struct DiskFullTests {
         #expect(effects.successors == (givesUp ? [3] : []))
         #expect(
             effects.outcomes
-                == (givesUp ? [] : [.failed("the disk of node 2 is full: it could take no entries")]))
+                == (givesUp ? [] : [.failed("the disk of node 2 is full: it cannot store entries")]))
         #expect(leader.engine.role == .leader && (leader.engine.handover != nil) == givesUp)
     }
 

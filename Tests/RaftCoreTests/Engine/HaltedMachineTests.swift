@@ -3,11 +3,11 @@ import RaftMembership
 import Testing
 
 /// Rule C11, in the engine.
-@Suite("Halted machines")
+@Suite("Halted state machines")
 struct HaltedMachineTests {
     private static let halt = RaftStatus.Halt(index: 3, reason: "a test")
 
-    /// A leader of term 2 whose followers have everything. Command 3 is committed, and its machine is at entry 2.
+    /// A leader of term 2 whose followers have everything. Command 3 is committed, and its state machine is at entry 2.
     private func leader() throws -> TestEngine {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
@@ -19,7 +19,7 @@ struct HaltedMachineTests {
         return leader
     }
 
-    /// Peer `id` answers a heartbeat, and says whether its machine has halted.
+    /// Peer `id` answers a heartbeat, and says whether its state machine has halted.
     @discardableResult
     private func beat(_ leader: inout TestEngine, _ id: UInt64, isHalted: Bool) -> Effects {
         let progress = leader.progress(of: id)
@@ -31,7 +31,7 @@ struct HaltedMachineTests {
             from: id)
     }
 
-    @Test("A follower with a halted machine stores, acknowledges and votes, and tells its leader (C11)")
+    @Test("A follower with a halted state machine stores, acknowledges and votes, and tells its leader (C11)")
     func follower() throws {
         var follower = try TestEngine()
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2], commit: 3))
@@ -45,7 +45,7 @@ struct HaltedMachineTests {
         #expect(follower.persist().voteReplies.map(\.isGranted) == [true])
     }
 
-    @Test("A node whose machine has halted refuses leadership, and campaigns with the lowest priority (C11, V16)")
+    @Test("A node whose state machine has halted refuses leadership, and campaigns with the lowest priority (C11, V16)")
     func campaigns() throws {
         var follower = try TestEngine()
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2]))
@@ -58,7 +58,7 @@ struct HaltedMachineTests {
         #expect(follower.engine.times.election - follower.now >= range.lowerBound + range.upperBound)
     }
 
-    @Test("A leader whose machine halts hands over to a node that has reported a working machine (C11, T1)")
+    @Test("A leader whose state machine halts hands over to a node that has reported a working state machine (C11, T1)")
     func handsOver() throws {
         var leader = try leader()
         beat(&leader, 2, isHalted: true)
@@ -69,7 +69,7 @@ struct HaltedMachineTests {
         #expect(leader.step(.machineHalted(Self.halt)).successors == [3])
     }
 
-    @Test("A halted leader leads until the only working machine has caught up (C11, S6)")
+    @Test("A halted leader leads until the only working state machine has caught up (C11, S6)")
     func laggingSuccessor() throws {
         var leader = try TestEngine()
         leader.lead(with: [2, 3])
@@ -90,7 +90,7 @@ struct HaltedMachineTests {
         #expect(successors == [3])
     }
 
-    @Test("If no other machine works, a leader still changes the membership, but refuses proposals (C11)")
+    @Test("If no other state machine works, a leader still changes the membership, but refuses proposals (C11)")
     func stays() throws {
         var leader = try leader()
         for peer: UInt64 in [2, 3] { beat(&leader, peer, isHalted: true) }
@@ -107,17 +107,17 @@ struct HaltedMachineTests {
         #expect(successors == [2])
     }
 
-    @Test("A call cannot transfer leadership to a node whose machine has halted (C11)")
+    @Test("A call cannot hand leadership over to a node whose state machine has halted (C11)")
     func transferRefused() throws {
         var leader = try leader()
         beat(&leader, 2, isHalted: true)
         let effects = leader.transfer(to: 2)
         #expect(effects.timeoutNows.isEmpty)
-        #expect(effects.outcomes == [.failed("the machine of node 2 has halted: it could apply no commands")])
+        #expect(effects.outcomes == [.failed("the state machine of node 2 has halted: it cannot apply commands")])
         #expect(leader.transfer(to: nil, call: 2).successors == [3])
     }
 
-    @Test("A node with a halted machine takes no snapshots, and calls for one fail (C11, W1)")
+    @Test("A node with a halted state machine takes no snapshots, and calls for one fail (C11, W1)")
     func noSnapshots() throws {
         var leader = try leader()
         let call = Input.snapshotRequested(CallID(rawValue: 1), compacts: false)
@@ -132,7 +132,7 @@ struct HaltedMachineTests {
         #expect(leader.engine.halt == Self.halt)
     }
 
-    @Test("If the machine does not restore a new snapshot, the node still gets the entries after it (C11)")
+    @Test("If the state machine does not restore a new snapshot, the node still gets the entries after it (C11)")
     func unrestoredSnapshot() throws {
         var follower = try TestEngine()
         let snapshot = Snapshot(
@@ -152,7 +152,7 @@ struct HaltedMachineTests {
         #expect(outcomes == [.installed(9)] && follower.engine.snapshots.installing == nil)
     }
 
-    @Test("The halt ends when the machine has a state that contains the entry (C11)")
+    @Test("The halt ends when the state machine has a state that contains the entry (C11)")
     func ends() throws {
         var follower = try TestEngine()
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2], commit: 3))

@@ -27,7 +27,7 @@ struct MembershipChangeTests {
             #expect(done.isEmpty)
             let last = leader.engine.log.last
             let refused = leader.change(.setAddresses(2, ["memory:9"]), call: 2)
-            #expect(refused.outcomes.first?.failure?.contains("under way") == true && refused.outcomes.count == 1)
+            #expect(refused.outcomes.first?.failure?.contains("in progress") == true && refused.outcomes.count == 1)
             #expect(leader.engine.log.last == last && leader.engine.configurations.all.count == 2)
             leader.persist()
             done += leader.acknowledge(2).outcomes
@@ -41,7 +41,7 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         let other = LogID(term: 9, index: 9)
         let effects = leader.change(TestEngine.added(4), expected: other, asks: true)
-        #expect(effects.outcomes.first?.failure?.contains("of entry \(leader.engine.effective.id), not of") == true)
+        #expect(effects.outcomes.first?.failure?.contains("from entry \(leader.engine.effective.id), not from") == true)
         #expect(leader.engine.change == nil && leader.engine.nonMemberPeers.isEmpty)
         let right = leader.change(TestEngine.added(4), expected: leader.engine.effective.id, asks: true)
         #expect(right.outcomes.isEmpty && leader.engine.change != nil)
@@ -165,7 +165,7 @@ struct MembershipChangeTests {
         var leader = try TestEngine.leader()
         let seen = leader.engine.effective.id
         let refused = leader.change(.remove(3), expected: TestEngine.id(9, 9))
-        #expect(refused.outcomes.first?.failure?.contains("not of entry 9@9") == true)
+        #expect(refused.outcomes.first?.failure?.contains("not from entry 9@9") == true)
         #expect(!leader.engine.membership.isJoint && leader.engine.change == nil)
         leader.change(.remove(3), expected: seen)
         leader.settle([2])
@@ -189,7 +189,7 @@ struct MembershipChangeTests {
         leader = try TestEngine.leader()
         leader.change(.remove(3))
         let unknown = leader.receive(leader.heartbeat(3), from: 2)
-        #expect(unknown.outcomes.count == 1 && unknown.outcomes[0].unknown?.contains("next leader finishes") == true)
+        #expect(unknown.outcomes.count == 1 && unknown.outcomes[0].unknown?.contains("next leader completes") == true)
         // The entry of the change is truncated, and the former configuration is in effect.
         leader.receive(leader.append(3, after: TestEngine.id(2, 2), [3], commit: 3), from: 2)
         #expect(leader.engine.membership == TestEngine.three && leader.engine.change == nil)
@@ -276,9 +276,9 @@ struct MembershipChangeTests {
             .changeRequested(CallID(rawValue: id), ChangeRequest([TestEngine.added(id)]))
         }
         leader.step(add(4))
-        #expect(leader.step(add(5)).outcomes.first?.failure?.contains("under way") == true)
+        #expect(leader.step(add(5)).outcomes.first?.failure?.contains("in progress") == true)
         #expect(leader.step(.callGivenUp(CallID(rawValue: 5))).outcomes.isEmpty)
-        #expect(leader.step(.callGivenUp(CallID(rawValue: 4))).outcomes == [.failed("the caller has given it up")])
+        #expect(leader.step(.callGivenUp(CallID(rawValue: 4))).outcomes == [.failed("the caller cancelled it")])
         leader.step(add(5))
         leader.receive(Self.answer(leader), from: 5)
         #expect(leader.engine.membership.kind(of: 5) == .learner)

@@ -141,7 +141,7 @@
             return leader.engine.role == .leader && (1..<20).contains(count)
         }
 
-        /// C11: a machine that has halted answers no read.
+        /// C11: a state machine that has halted answers no read.
         static func halted(_ options: RaftOptions) throws -> Bool {
             let reads = DriverBench.Outcomes<ListMachine>()
             let applier = MachineApplier(
@@ -156,7 +156,7 @@
             return reads.results.isEmpty
         }
 
-        /// C12: the machine halts before an entry at which three processes have crashed.
+        /// C12: the state machine halts before an entry at which three processes have crashed.
         static func crashed(_ options: RaftOptions) throws -> Bool {
             let bench = SessionBench(Adder(), options: options, crashes: .crashed(at: .applying(1)))
             _ = try bench.propose(1, nil)

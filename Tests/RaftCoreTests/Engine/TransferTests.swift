@@ -2,7 +2,7 @@
 import RaftMembership
 import Testing
 
-/// Rules T1 and T2 on leadership transfers (D§3.10).
+/// Rules T1 and T2 on handovers (D§3.10).
 @Suite("Handing over leadership")
 struct TransferTests {
     // MARK: The leader
@@ -37,7 +37,7 @@ struct TransferTests {
             leader.acknowledge(3).timeoutNows == [TimeoutNow(term: 2, last: leader.engine.log.last, isChosen: true)])
     }
 
-    @Test("If a transfer fails, the leader accepts proposals again within an election timeout (T1)")
+    @Test("If a handover fails, the leader accepts proposals again within an election timeout (T1)")
     func fenceIsLifted() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 2)
@@ -45,12 +45,12 @@ struct TransferTests {
         let start = leader.now
         var outcomes: [CallOutcome] = []
         while outcomes.isEmpty, leader.now < start + 1_000_000_000 { outcomes += leader.beat([2, 3]).outcomes }
-        #expect(outcomes == [.failed("node 2 did not take over in time: this node leads on")])
+        #expect(outcomes == [.failed("node 2 did not take over in time: this node stays the leader")])
         #expect(leader.now <= start + leader.engine.options.electionTimeout.upperBound + 50_000_000)
         #expect(leader.propose([[1]]).count == 1 && leader.engine.role == .leader)
     }
 
-    @Test("If the target cannot catch up, the transfer ends, and no proposals were refused (T1)")
+    @Test("If the target cannot catch up, the handover ends, and no proposals were refused (T1)")
     func neverCaughtUp() throws {
         var leader = try TestEngine.leader()
         leader.transfer(to: 3)
@@ -60,7 +60,7 @@ struct TransferTests {
             #expect(leader.propose([[number]]).count == 1)
             leader.settle([2])
         }
-        #expect(outcomes == [.failed("node 3 could not be caught up in time: this node leads on")])
+        #expect(outcomes == [.failed("node 3 did not catch up in time: this node stays the leader")])
     }
 
     @Test("A leader repeats the message to take over (T1)")
@@ -89,7 +89,7 @@ struct TransferTests {
 
     static let refused: [(NodeID, String)] = [
         (9, "node 9 is not a member"), (4, "node 4 is a learner: it cannot lead"),
-        (3, "node 3 is not in touch: it could not take over"),
+        (3, "node 3 is not reachable: it cannot take over"),
     ]
 
     @Test("Leadership goes only to a voter in touch, and the error gives the reason (T1)", arguments: refused)
@@ -116,7 +116,7 @@ struct TransferTests {
     func noSuccessor(givesUp: Bool) throws {
         var leader = try TestEngine.leader(1, TestEngine.membership([1]), with: [])
         let effects = leader.transfer(givesUp: givesUp)
-        #expect(effects.outcomes == [.failed("no other voter is in touch that could take over")])
+        #expect(effects.outcomes == [.failed("no other voter is reachable for a handover")])
         #expect((leader.engine.role == .leader) == !givesUp)
     }
 
@@ -129,12 +129,12 @@ struct TransferTests {
         #expect(leader.engine.role == .follower)
     }
 
-    @Test("A transfer to the leader itself succeeds at once, and a second transfer is refused (T1)")
+    @Test("A handover to the leader itself succeeds at once, and a second one is refused (T1)")
     func oneAtATime() throws {
         var leader = try TestEngine.leader()
         #expect(leader.transfer(to: 1).outcomes == [.transferred(to: TestEngine.member(1))])
         leader.transfer(to: 2)
-        #expect(leader.transfer(to: 3, call: 2).outcomes == [.failed("leadership is being handed to node 2 already")])
+        #expect(leader.transfer(to: 3, call: 2).outcomes == [.failed("a handover to node 2 is already in progress")])
         #expect(leader.change(.remove(3)).outcomes == [.rejected(.transferring(TestEngine.member(2)))])
         #expect(leader.engine.handover?.target == TestEngine.member(2))
         var follower = try TestEngine()

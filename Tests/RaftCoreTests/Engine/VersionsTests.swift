@@ -98,7 +98,7 @@ struct VersionsTests {
         let effects = leader.receive(.formationAnswer(FormationAnswer(nonce: nonce, cluster: nil)), from: 4)
         #expect(
             effects.outcomes.first?.failure
-                == "the cluster uses version 2 of the machine, and node 4 knows only version 1: upgrade it first")
+                == "the cluster uses version 2 of the state machine, and node 4 knows only version 1: upgrade it first")
         #expect(leader.engine.membership == membership)
     }
 
@@ -120,7 +120,7 @@ struct VersionsTests {
         #expect(try refusal(of: older, hasCommands: true) == nil)
         #expect(
             try refusal(of: older, hasCommands: false)
-                == "the cluster uses version 2 of the machine, and node 4 knows only version 1: upgrade it first")
+                == "the cluster uses version 2 of the state machine, and node 4 knows only version 1: upgrade it first")
         #expect(
             try refusal(of: Versions(machine: 2, features: 1), hasCommands: true)
                 == "the cluster uses feature level 2 of the log, and node 4 knows only level 1: upgrade it first")

@@ -281,7 +281,8 @@ struct WitnessTests {
         _ = offer(2, from: 1)
         witness.step(.snapshotReceived(thin.id, written: 0, isWhole: true))
         witness.persist()
-        // While the machine restores the snapshot, the next leader sends a request, and its term is not durable yet.
+        // While the state machine restores the snapshot, the next leader sends a request, and its term is not durable
+        // yet.
         witness.receive(witness.append(3, after: LogID(term: 3, index: thin.last.index + 5)), from: 2)
         #expect(installed(witness.step(.applied(through: thin.last.index))).isEmpty)
         #expect(installed(offer(3, from: 2)).isEmpty)

@@ -17,7 +17,7 @@ struct StateMachineTests {
         mutating func apply(_ command: Int) -> Int { command }
     }
 
-    /// A machine whose commands and outputs have the same type.
+    /// A state machine whose commands and outputs have the same type.
     struct Echo: StateMachine {
         mutating func apply(_ command: Int) -> Int { command }
         static func encodeOutput(_ output: Int, into bytes: inout [UInt8]) {
@@ -26,7 +26,7 @@ struct StateMachineTests {
         static func decodeOutput(_ bytes: UnsafeRawBufferPointer) -> Int { bytes.first.map(Int.init) ?? 0 }
     }
 
-    /// A machine whose outputs cannot be encoded.
+    /// A state machine whose outputs cannot be encoded.
     struct Mute: StateMachine {
         struct Opaque: Sendable {}
         private(set) var total = 0
@@ -45,7 +45,7 @@ struct StateMachineTests {
         return bytes
     }
 
-    @Test("A Codable machine gets snapshots, and is restored from them")
+    @Test("A Codable state machine gets snapshots, and is restored from them")
     func codable() throws {
         var machine = Totals()
         for word in ["b", "a", "b", "c", "a", "b"] { _ = machine.apply(word) }
@@ -66,7 +66,7 @@ struct StateMachineTests {
         #expect(throws: (any Error).self) { try restored.restore(from: SnapshotSourceTests.source(bytes + [0])) }
     }
 
-    @Test("Any other machine has no snapshots unless it implements them, and cannot be restored")
+    @Test("Any other state machine has no snapshots unless it implements them, and cannot be restored")
     func plain() throws {
         var machine = Plain()
         #expect(try machine.snapshot() == nil)
@@ -87,7 +87,7 @@ struct StateMachineTests {
         #expect(bytes.last == 7)
     }
 
-    @Test("A command that cannot be decoded is a failure of a daemon's machine, and a missing codec is not (C7)")
+    @Test("A command that cannot be decoded is a failure of a daemon's state machine, and a missing codec is not (C7)")
     func inBytes() throws {
         var machine = AnyStateMachine(Mute())
         let undecodable = #expect(throws: (any Error).self) { try machine.apply([0xFF]) }
@@ -98,13 +98,13 @@ struct StateMachineTests {
         #expect(throws: CommandRefused.self) { try machine.answer([0xFF]) }
     }
 
-    @Test("A machine without queries refuses every query with a reason")
+    @Test("A state machine without queries refuses every query with a reason")
     func noQueries() throws {
         let error = #expect(throws: CommandRefused.self) { try AnyStateMachine(Plain()).answer([1]) }
         #expect(error?.description == "a Plain answers no queries")
     }
 
-    /// A machine that records the calls for making its state durable.
+    /// A state machine that records the calls for making its state durable.
     struct Durable: DurableStateMachine {
         var written: [DurableState] = []
         mutating func apply(_ command: Int) -> Int { written.count }
@@ -112,7 +112,7 @@ struct StateMachineTests {
         mutating func makeDurable(_ state: DurableState) { written.append(state) }
     }
 
-    @Test("A type-erased machine is durable if the machine in it is (C5)")
+    @Test("A type-erased state machine is durable if the state machine in it is (C5)")
     func durable() throws {
         let state = DurableState(applied: 7, record: [1])
         var machine = AnyStateMachine(Durable())

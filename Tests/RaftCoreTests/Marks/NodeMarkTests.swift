@@ -130,10 +130,10 @@ struct NodeMarkTests {
         let error = Self.mark.objection(to: pristine, of: 1, location: "/d/1.mark", data: "/d/1")
         #expect(error?.code == .amnesiac)
         #expect(error?.message.contains("the data directory is empty, but this node has run before") == true)
-        #expect(error?.message.contains("to begin anew, remove /d/1 and /d/1.mark") == true)
+        #expect(error?.message.contains("to start as a new node, delete both /d/1 and /d/1.mark") == true)
         let free = NodeMark(member: Self.member, startCounter: 1).objection(to: pristine, of: 1, location: "m")
         #expect(free?.code == .amnesiac)
-        #expect(free?.message.contains("to begin anew, remove its data and m") == true)
+        #expect(free?.message.contains("to start as a new node, delete both its data and m") == true)
     }
 
     @Test("The mark of another node is refused")

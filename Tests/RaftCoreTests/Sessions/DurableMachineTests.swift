@@ -5,12 +5,12 @@ import Testing
 
 @testable import RaftCore
 
-/// The disk of a durable machine: a total, and the framework's data that is stored with it.
+/// The disk of a durable state machine: a total, and the framework's data that is stored with it.
 final class LedgerDisk: Sendable {
     /// The moment at which a write fails and the process crashes.
     enum Crash: Sendable {
         case beforeWrite, afterWrite
-        /// After the state, and before the index that belongs to it. Such a machine breaks rule C5.
+        /// After the state, and before the index that belongs to it. Such a state machine breaks rule C5.
         case between
     }
 
@@ -44,7 +44,7 @@ final class LedgerDisk: Sendable {
     }
 }
 
-/// A machine that adds numbers. It stores the total and the applied index in one transaction.
+/// A state machine that adds numbers. It stores the total and the applied index in one transaction.
 struct Ledger: DurableStateMachine {
     private let disk: LedgerDisk
     private(set) var total: Int
@@ -75,7 +75,7 @@ struct Ledger: DurableStateMachine {
     mutating func restore(from source: SnapshotSource) throws { total = Int(try source.read(Int64.self)) }
 }
 
-@Suite("A machine that stores its applied index gets each entry once, also after crashes (C5)")
+@Suite("A state machine that stores its applied index gets each entry once, also after crashes (C5)")
 struct DurableMachineTests {
     private typealias Entry = (kind: EntryKind, extensions: EntryExtensions, payload: [UInt8])
 
@@ -123,7 +123,7 @@ struct DurableMachineTests {
         return bench
     }
 
-    @Test("Without a crash it has the same state, index and sessions as a machine in memory (C5, W4)")
+    @Test("Without a crash it has the same state, index and sessions as a state machine in memory (C5, W4)")
     func whole() throws {
         let disk = LedgerDisk()
         let bench = try live(on: disk)
@@ -161,7 +161,7 @@ struct DurableMachineTests {
     func snapshotAfterRestart() throws {
         let disk = LedgerDisk()
         _ = try live(on: disk)
-        // The next process knows that three entries are committed. The machine has applied all.
+        // The next process knows that three entries are committed. The state machine has applied all.
         let second = SessionBench(Ledger(disk))
         for entry in try Self.history().prefix(3) {
             second.append(entry.kind, entry.extensions, payload: entry.payload)
@@ -190,7 +190,7 @@ struct DurableMachineTests {
         #expect(results == [false, true])
     }
 
-    @Test("A crash between writing state and index exposes a machine that writes them separately (C5)")
+    @Test("A crash between writing state and index exposes a state machine that writes them separately (C5)")
     func broken() throws {
         let whole = LedgerDisk()
         _ = try live(on: whole)
@@ -204,7 +204,7 @@ struct DurableMachineTests {
         #expect(!wrong.isEmpty)
     }
 
-    @Test("A machine that is behind the snapshot is restored from it, and is durable at once (C5, S2)")
+    @Test("A state machine that is behind the snapshot is restored from it, and is durable at once (C5, S2)")
     func restored() throws {
         let source = SessionBench(Ledger(LedgerDisk()))
         for entry in try Self.history().prefix(6) {
@@ -225,7 +225,7 @@ struct DurableMachineTests {
         #expect(disk.total == Self.total)
     }
 
-    @Test("A machine at or beyond the snapshot is not restored, and reports it as installed (C5, S3)")
+    @Test("A state machine at or beyond the snapshot is not restored, and reports it as installed (C5, S3)")
     func above() throws {
         let source = SessionBench(Ledger(LedgerDisk()))
         for entry in try Self.history().prefix(3) {

@@ -4,7 +4,7 @@ import Testing
 
 @testable import RaftCore
 
-/// A machine that adds numbers, refuses 99, and supports snapshots.
+/// A state machine that adds numbers, refuses 99, and supports snapshots.
 struct Adder: StateMachine, Codable {
     private(set) var total = 0
     private(set) var applied = 0
@@ -198,7 +198,7 @@ struct SessionApplierTests {
         #expect(bench.gauge.count == 1)
     }
 
-    @Test("Sessions survive a snapshot, and are restored with the machine (W4, S2)")
+    @Test("Sessions survive a snapshot, and are restored with the state machine (W4, S2)")
     func snapshot() throws {
         let bench = SessionBench(Adder())
         let session = bench.open()
@@ -249,7 +249,7 @@ struct SessionApplierTests {
         #expect(try other.look().total == bench.look().total)
     }
 
-    @Test("A machine learns the index of each entry and the log's time, which never decreases (C4)")
+    @Test("A state machine learns the index of each entry and the log's time, which never decreases (C4)")
     func positions() throws {
         struct Diary: StateMachine {
             var entries: [EntryPosition] = []

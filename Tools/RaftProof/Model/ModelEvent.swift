@@ -74,7 +74,7 @@ extension ModelEvent {
         case .change(let server, let number):
             return "membership change \(number + 1) is requested from node \(server + 1)"
         case .transfer(let server, let target):
-            return "node \(server + 1) is asked to transfer leadership to node \(target + 1)"
+            return "node \(server + 1) is asked to hand leadership over to node \(target + 1)"
         case .snapshot(let server): return "node \(server + 1) is asked to take a snapshot and compact its log"
         case .errand(let server, let errand, let moment):
             let what =

@@ -13,16 +13,16 @@ public struct RaftMetrics: Hashable, Sendable {
     public var reads = Reads()
     public var elections = Elections()
     public var snapshots = Snapshots()
-    /// Entries that became known to be committed and were handed to the machine. Those of an installed snapshot do not
-    /// count.
+    /// Entries that became known to be committed and were handed to the state machine. Those of an installed snapshot
+    /// do not count.
     public var entriesCommitted: UInt64 = 0
-    /// Entries that the machine has applied, or that carried no command.
+    /// Entries that the state machine has applied, or that carried no command.
     public var entriesApplied: UInt64 = 0
     /// Messages of peers that were dropped because the node's inbox was full (rule N2).
     public var inboxDropped: UInt64 = 0
     /// For each proposal, the time from its append until it was known to be committed.
     public var proposeToCommit: RaftHistogram
-    /// For each entry, the time from its commitment until the machine had applied it.
+    /// For each entry, the time from its commitment until the state machine had applied it.
     public var commitToApply: RaftHistogram
     /// For each read, the time from its call until it was confirmed.
     public var readConfirmation: RaftHistogram
@@ -76,7 +76,7 @@ public struct RaftMetrics: Hashable, Sendable {
         public var taken: UInt64 = 0
         /// Snapshots that could not be taken or received.
         public var failed: UInt64 = 0
-        /// Snapshots of a leader that the machine was restored from.
+        /// Snapshots of a leader that the state machine was restored from.
         public var installed: UInt64 = 0
         /// Snapshots of this leader that a peer has installed.
         public var delivered: UInt64 = 0

@@ -67,7 +67,7 @@ extension RaftEngine {
         guard term.next.rawValue < maximumWireValue else {
             fail(
                 because:
-                    "terms are used up: a peer has raised the term to \(term), after which no format can carry another"
+                    "no further election is possible: a peer has raised the term to \(term), the maximum"
             )
             return
         }
@@ -218,7 +218,7 @@ extension RaftEngine {
         return damage.last.map { candidate >= max($0, log.last) } ?? false
     }
 
-    /// Whether the current leader asked for this election itself, as part of a leadership transfer. This holds only for
+    /// Whether the current leader asked for this election itself, as part of a handover. This holds only for
     /// the election that directly follows the leader's term, and not for a later attempt (rule T2).
     private func isTransferred(_ request: VoteRequest) -> Bool {
         request.transferredFrom != .zero && term <= request.transferredFrom

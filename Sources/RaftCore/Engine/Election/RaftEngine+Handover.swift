@@ -1,8 +1,8 @@
 package import RaftMembership
 
-/// A leadership transfer that has not ended (D§3.10).
+/// A handover that has not ended (D§3.10).
 package struct PendingHandover: Hashable, Sendable {
-    /// The call that asked for the transfer; nil if the leader started it itself (rules M4, D4).
+    /// The call that asked for the handover; nil if the leader started it itself (rules M4, D4).
     let id: CallID?
     package let target: Member
     /// Whether this leadership ends even if no other node takes over.
@@ -14,7 +14,7 @@ package struct PendingHandover: Hashable, Sendable {
     var isSent = false
 }
 
-// Leadership transfer (D§3.10, rules T1, T2).
+// Handovers, which the dissertation calls leadership transfers (D§3.10, rules T1, T2).
 extension RaftEngine {
     mutating func requestHandover(
         _ id: CallID, to target: NodeID?, givesUp: Bool
@@ -33,7 +33,7 @@ extension RaftEngine {
             return
         }
         guard let slot = target.flatMap({ membership.slot(of: $0) }) ?? bestSuccessor() else {
-            effects.append(.callEnded(id, .failed("no other voter is in touch that could take over")))
+            effects.append(.callEnded(id, .failed("no other voter is reachable for a handover")))
             if givesUp { becomeFollower(of: nil) }
             return
         }
@@ -41,7 +41,7 @@ extension RaftEngine {
     }
 
     private func handoverObstacle(to target: NodeID?) -> String? {
-        if let handover { return "leadership is being handed to node \(handover.target.id) already" }
+        if let handover { return "a handover to node \(handover.target.id) is already in progress" }
         guard let target else { return nil }
         guard let slot = membership.slot(of: target) else { return "node \(target) is not a member" }
         switch membership.kind(of: target) {
@@ -50,10 +50,10 @@ extension RaftEngine {
         default: break
         }
         if let obstacle = obstacleToServing(slot) { return obstacle }
-        return isInTouch(slot) ? nil : "node \(target) is not in touch: it could not take over"
+        return isInTouch(slot) ? nil : "node \(target) is not reachable: it cannot take over"
     }
 
-    /// Transfers leadership because the committed configuration has this leader as a learner or not at all (rule M4).
+    /// Starts a handover because the committed configuration has this leader as a learner or not at all (rule M4).
     mutating func handOverFromOutside() {
         guard handover == nil else { return }
         guard let slot = bestSuccessor() else {
@@ -125,17 +125,19 @@ extension RaftEngine {
         let name = "node \(pending.target.id)"
         let reason: String
         if role != .leader {
-            reason = "\(name) did not take over in time, and this node leads no more: another election is due"
+            reason = "\(name) did not take over in time, and this node is no longer the leader: an election follows"
         } else if pending.blocksProposals {
-            reason = "\(name) did not take over in time: this node \(pending.givesUp ? "gives up" : "leads on")"
+            reason =
+                "\(name) did not take over in time: this node \(pending.givesUp ? "steps down" : "stays the leader")"
         } else {
-            reason = "\(name) could not be caught up in time: this node \(pending.givesUp ? "gives up" : "leads on")"
+            reason =
+                "\(name) did not catch up in time: this node \(pending.givesUp ? "steps down" : "stays the leader")"
         }
         endHandover(pending, .failed(reason))
         if pending.givesUp, role == .leader { becomeFollower(of: nil) }
     }
 
-    /// Ends the transfer when a new leader is known.
+    /// Ends the handover when a new leader is known.
     mutating func noteSuccessor(_ successor: Member) {
         guard let handover else { return }
         endHandover(

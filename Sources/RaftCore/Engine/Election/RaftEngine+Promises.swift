@@ -36,7 +36,7 @@ extension RaftEngine {
     }
 
     /// Whether a promise forbids this vote. The promise stays valid in later terms, because any message can raise the
-    /// term. It ends when the leader that received it, or a later one, transfers its leadership (rule R5).
+    /// term. It ends when the leader that received it, or a later one, hands its leadership over (rule R5).
     func isBound(by request: VoteRequest) -> Bool {
         if isAbstaining() { return true }
         guard now < times.promiseEnds else { return false }

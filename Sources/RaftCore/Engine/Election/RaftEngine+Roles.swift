@@ -54,7 +54,8 @@ extension RaftEngine {
         failReads(.notLeader(nil))
         endChange(
             .rejected(.notLeader(nil)),
-            orUnknown: "leadership was lost before the change was complete: the next leader finishes what is appended")
+            orUnknown:
+                "leadership was lost before the change was complete: the next leader completes it if it has the entry")
         if let handover, !handover.isSent {
             endHandover(handover, .failed("this node lost leadership before it could hand it over"))
         } else if let handover, handover.id == nil {

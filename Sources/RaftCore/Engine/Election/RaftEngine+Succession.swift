@@ -72,7 +72,7 @@ extension RaftEngine {
             || peers[slot].times.lag.isWithin(options.electionTimeout.upperBound, at: now)
     }
 
-    /// Transfers leadership to a voter that has been the better leader for some time. Runs with each heartbeat.
+    /// Hands leadership over to a voter that has been the better leader for some time. Runs with each heartbeat.
     mutating func handOverToBetter() {
         guard role == .leader else { return }
         let isForDisk = isDiskTheBottleneck

@@ -1,38 +1,40 @@
 import RaftMembership
 
-// A machine that has halted before an entry that it cannot apply (rule C11). The node votes, stores and acknowledges as
-// before, because that needs no machine. It leads only while no other node could serve clients. The same is true of a
-// node whose disk is full (rule D4).
+// A state machine that has halted before an entry that it cannot apply (rule C11). The node votes, stores and
+// acknowledges as before, because that needs no state machine. It leads only while no other node could serve clients.
+// The same is true of a node whose disk is full (rule D4).
 extension RaftEngine {
     mutating func machineHalted(_ halt: RaftStatus.Halt) {
         health.record(halt)
         effects.append(.trace(.machineHalted(halt)))
-        // If the machine does not restore an installed snapshot, the node goes on with the log behind it.
+        // If the state machine does not restore an installed snapshot, the node goes on with the log behind it.
         machineReached(halt.index)
         failSnapshotCalls(Self.noSnapshot(since: halt))
         handOverToServe()
     }
 
-    /// Returns the error for calls that ask for a snapshot, which a halted machine does not give.
+    /// Returns the error for calls that ask for a snapshot, which a halted state machine does not give.
     static func noSnapshot(since halt: RaftStatus.Halt) -> String {
-        "the machine of this node has halted before entry \(halt.index) and gives no snapshots: ask another node"
+        "the state machine of this node has halted before entry \(halt.index) and cannot take a snapshot: ask another "
+            + "node"
     }
 
     /// Returns the reason why a peer could not serve clients as the leader, as far as it has reported one.
     func obstacleToServing(_ slot: Int) -> String? {
         let id = peers[slot].member.id
-        if !hasRoomToLead(slot) { return "the disk of node \(id) is full: it could take no entries" }
+        if !hasRoomToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
         if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
-        return peers[slot].isHalted == true ? "the machine of node \(id) has halted: it could apply no commands" : nil
+        return peers[slot].isHalted == true
+            ? "the state machine of node \(id) has halted: it cannot apply commands" : nil
     }
 
-    /// Transfers leadership if this leader cannot serve clients and another node could. If the disk of this node is
+    /// Starts a handover if this leader cannot serve clients and another node could. If the disk of this node is
     /// full, a quorum without it must have room, because the cluster could accept no writes otherwise. This node then
     /// keeps leading, so that it can serve reads.
     ///
-    /// The successor must have reported that its machine works. Otherwise halted nodes would pass leadership to each
-    /// other for ever. It must also have all committed entries. This node leads until then, because elections would
-    /// interrupt the snapshot that the successor may be receiving.
+    /// The successor must have reported that its state machine works. Otherwise halted nodes would pass leadership to
+    /// each other for ever. It must also have all committed entries. This node leads until then, because elections
+    /// would interrupt the snapshot that the successor may be receiving.
     mutating func handOverToServe() {
         guard role == .leader, !canServe, handover == nil else { return }
         let own = ownSlot

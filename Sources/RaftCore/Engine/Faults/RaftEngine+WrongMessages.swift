@@ -34,7 +34,8 @@ extension RaftEngine {
         guard let theirs = message.term, theirs > term, theirs.rawValue - term.rawValue >= Self.longestLeap else {
             return false
         }
-        ignore("node \(sender.id) speaks of term \(theirs), and this node is in term \(term): that is left alone")
+        ignore(
+            "ignored a message from node \(sender.id) with the impossible term \(theirs); this node is in term \(term)")
         return true
     }
 
@@ -64,7 +65,7 @@ extension RaftEngine {
     /// concern this node's log, so this node stops.
     mutating func receivedUnreadable(from peer: NodeID, in theirs: Term, reason: String) {
         guard theirs == term, leader?.id == peer, role != .leader else {
-            ignore("node \(peer), which does not lead, sent what this release cannot read: \(reason)")
+            ignore("node \(peer), which is not the leader, sent a message that this release cannot read: \(reason)")
             return
         }
         fail(because: "node \(peer) runs a newer release: \(reason); upgrade this node")

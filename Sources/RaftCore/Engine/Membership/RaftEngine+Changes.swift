@@ -19,7 +19,7 @@ package struct ChangeRequest: Hashable, Sendable {
     /// not.
     func refusal(inEffect effective: LogID) -> String? {
         guard let expected, expected != effective else { return nil }
-        return "the membership has changed: it is that of entry \(effective), not of entry \(expected)"
+        return "the membership has changed: it comes from entry \(effective), not from entry \(expected)"
     }
 }
 
@@ -49,7 +49,7 @@ extension RaftEngine {
             !request.known.contains { $0.id == newcomer.id }
         }
         let asked = unanswered.map { FormationMember(id: $0.id, addresses: $0.addresses) }
-        failChange("another change came while this one waited for learners to catch up")
+        failChange("another change was made while this one waited for learners to catch up")
         leadership.change = PendingChange(
             id: id, request: request, nonce: times.random.next(), unanswered: asked, answers: request.known)
         if !asked.isEmpty {
@@ -71,7 +71,7 @@ extension RaftEngine {
         // A new leader does not know yet which configurations are committed. The change waits until it does (rule M1).
         let isUncommitted = !configurations.isSettled && commitIndex >= termStart
         if isOpen || isUncommitted || membership.isJoint {
-            return .failed("another change of membership is under way: try again when it is done")
+            return .failed("another membership change is in progress: try again when it is done")
         }
         if let handover { return .rejected(.transferring(handover.target)) }
         if let refusal = request.refusal(inEffect: effective.id) { return .failed(refusal) }
@@ -99,7 +99,7 @@ extension RaftEngine {
     /// completed (rule M3).
     mutating func giveUpChange(_ id: CallID) {
         guard let pending = change, pending.id == id, !pending.hasAppended else { return }
-        endChange(.failed("the caller has given it up"))
+        endChange(.failed("the caller cancelled it"))
     }
 
     // MARK: Newcomers
@@ -139,7 +139,7 @@ extension RaftEngine {
             pending.unanswered.contains(where: { $0.id == sender.id })
         else { return }
         if let cluster = answer.cluster, cluster != hard.cluster {
-            endChange(.failed("node \(sender.id) belongs to cluster \(cluster) already"))
+            endChange(.failed("node \(sender.id) already belongs to cluster \(cluster)"))
             return
         }
         let isWitness = pending.request.changes.contains { change in
@@ -165,10 +165,10 @@ extension RaftEngine {
             }
             askNewcomers()
         } else if let slot = progress.indices.first(where: { isAwaited($0) && isStuck($0) }) {
-            failChange("node \(peers[slot].member.id) makes no progress with catching up")
+            failChange("node \(peers[slot].member.id) makes no progress in catching up")
         } else if let slot = progress.indices.first(where: { isAwaited($0) && fallsBehind($0) }) {
             peers[slot].catchUp.rounds = 0
-            failChange("node \(peers[slot].member.id) does not keep up with what is proposed")
+            failChange("node \(peers[slot].member.id) cannot keep up with new entries")
         } else {
             advanceMembership()
         }
@@ -235,8 +235,8 @@ extension RaftEngine {
         guard !Quorum(incoming: next.quorum.incoming).isSatisfied(by: answers) else { return nil }
         let silent = next.quorum.incoming.filter { !answers($0) }.map { "\(next.members[$0].member.id)" }
         return
-            "of the voters that there would be, \(silent.joined(separator: ", ")) do not answer, and the others are no "
-            + "majority: start them, or remove them first"
+            "the new configuration would have no quorum, because voters \(silent.joined(separator: ", ")) do not "
+            + "answer: start them, or remove them first"
     }
 
     /// Returns the configuration that the call asks for, starting from the one in effect now.

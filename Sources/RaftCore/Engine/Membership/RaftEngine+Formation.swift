@@ -24,15 +24,16 @@ extension RaftEngine {
 
     /// Returns the outcome of a call that cannot begin a formation; nil if it can.
     private func outcomeWithoutForming(_ members: [FormationMember]) -> CallOutcome? {
-        if formation != nil { return .failed("this node takes part already in forming a cluster of other members") }
+        if formation != nil { return .failed("this node is already forming a cluster with different members") }
         if let cluster = hard.cluster, !membership.isEmpty {
             // A program names the first members each time it starts, and the members may have changed since.
             return members.contains { $0.id == member.id } ? .formed(cluster) : .failed(alreadyFormed(cluster))
         }
         if let cluster = hard.cluster, let wayToBeginAnew = joining.wayToBeginAnew {
             return .failed(
-                "this node lost the data that it had in cluster \(cluster), and waits for that cluster to "
-                    + "take it in; \(wayToBeginAnew)")
+                "this node lost the data that it had in cluster \(cluster), and waits for that cluster to add it "
+                    + "again; \(wayToBeginAnew)"
+            )
         }
         return formationProblem(members).map { .failed("cannot form a cluster: \($0)") }
     }
@@ -40,7 +41,7 @@ extension RaftEngine {
     /// Ends a call whose caller no longer waits. The formation goes on.
     mutating func giveUpBootstrap(_ id: CallID) {
         guard joining.removeCall(id) else { return }
-        effects.append(.callEnded(id, .unknown("the call to form the cluster was cancelled: it may be formed yet")))
+        effects.append(.callEnded(id, .unknown("the bootstrap call was cancelled: the cluster may still be formed")))
     }
 
     /// Ends the formation, and the calls that wait for it.
@@ -51,7 +52,7 @@ extension RaftEngine {
 
     private func formationProblem(_ members: [FormationMember]) -> String? {
         guard members.count <= MembershipCodec.maximumMembers else {
-            return "\(members.count) members are more than \(MembershipCodec.maximumMembers)"
+            return "\(members.count) members exceed the limit of \(MembershipCodec.maximumMembers)"
         }
         do {
             _ = try membershipOf(members, answers: members.map { Member(id: $0.id, incarnation: 1) })
@@ -120,8 +121,9 @@ extension RaftEngine {
             let address = named.addresses.first ?? "an unknown address"
             refuseFormation(
                 "cannot form a cluster: node \(sender.id) at \(address) has history in cluster \(cluster), and this "
-                    + "node has none; if this node lost its data, it must rejoin that cluster instead; if that "
-                    + "cluster is given up, remove the data and the mark of node \(sender.id)")
+                    + "node has none; if this node lost its data, it must rejoin that cluster instead; if that cluster "
+                    + "is abandoned, delete both the data and the mark of node \(sender.id)"
+            )
             return
         }
         if let mismatch = knownVersions.mismatch(with: answer.versions, of: "node \(sender.id)"), formation.isInitiator
@@ -206,7 +208,7 @@ extension RaftEngine {
 
     private func alreadyFormed(_ cluster: ClusterID) -> String {
         let ids = membership.members.map { "\($0.member.id)" }.joined(separator: ", ")
-        return "this node belongs to cluster \(cluster) already, with members \(ids)"
+        return "this node already belongs to cluster \(cluster), with members \(ids)"
     }
 
     private func membershipOf(_ members: [FormationMember], answers: [Member]) throws -> Membership {

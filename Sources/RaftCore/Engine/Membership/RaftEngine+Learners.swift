@@ -77,7 +77,8 @@ extension RaftEngine {
                 guard let next = try? promoting([record.member.id]) else { continue }
                 return append(next)
             }
-            effects.append(.trace(.changeEnded(.failed("who has caught up stays a learner for now: \(error)"))))
+            effects.append(
+                .trace(.changeEnded(.failed("node \(ready[0].member.id) cannot become a voter yet: \(error)"))))
         }
     }
 

@@ -30,10 +30,10 @@ struct KnownPeers: Hashable, Sendable {
     mutating func forgetIncarnation(of peer: Member) { incarnations.removeAll { $0 == peer } }
 }
 
-// The versions that the cluster uses: that of the machine (rule C10), and the feature level of the log (rule L13). Each
-// node reports its own when it connects, so every node knows which members hold the cluster back.
+// The versions that the cluster uses: that of the state machine (rule C10), and the feature level of the log (rule
+// L13). Each node reports its own when it connects, so every node knows which members hold the cluster back.
 extension RaftEngine {
-    /// The version of the machine that commands may need now (rule C9). Every later leader uses it too, because a
+    /// The version of the state machine that commands may need now (rule C9). Every later leader uses it too, because a
     /// command can be forwarded.
     package var settledVersion: Int {
         if role == .leader, handover == nil { return membership.machineVersion }
@@ -42,14 +42,14 @@ extension RaftEngine {
         return settled?.membership.machineVersion ?? 1
     }
 
-    /// Returns the full members and learners that do not know this version of the machine, or are not connected.
+    /// Returns the full members and learners that do not know this version of the state machine, or are not connected.
     package func members(without version: Int) -> [NodeID] {
         membership.members.filter { !$0.isWitness }.map(\.member.id).filter { id in
             (versions(of: id)?.machine ?? 0) < version
         }
     }
 
-    /// The members that keep the cluster from using the highest version of the machine that a member knows.
+    /// The members that keep the cluster from using the highest version of the state machine that a member knows.
     package var outdatedMembers: [NodeID] {
         let highest = membership.members.compactMap { versions(of: $0.member.id)?.machine }.max() ?? 0
         return highest > membership.machineVersion ? members(without: highest) : []
@@ -72,7 +72,7 @@ extension RaftEngine {
         // A witness applies no commands. It learns that it is one from the first command.
         let needsMachine = !isWitness || log.copy == nil
         guard needsMachine, known.machine < used.machine else { return nil }
-        return "the cluster uses version \(used.machine) of the machine, and node \(id) knows only version "
+        return "the cluster uses version \(used.machine) of the state machine, and node \(id) knows only version "
             + "\(known.machine): upgrade it first"
     }
 
@@ -86,7 +86,7 @@ extension RaftEngine {
 
     /// Returns the reason why an operator cannot raise the versions by these changes now; nil if there is none.
     func obstacle(toRaisingVersionsBy changes: [MembershipChange]) -> String? {
-        guard changes == [.raiseVersion] else { return "the version is raised by a change of its own" }
+        guard changes == [.raiseVersion] else { return "the version cannot be raised together with another change" }
         if hasDepartures { return "a removed member has not learned of its removal yet: try again" }
         let lacking = membership.members.indices.filter { slot in
             let id = membership.members[slot].member.id

@@ -48,7 +48,8 @@ extension RaftEngine {
     }
 
     private static func otherCopy(_ copy: LogCopy) -> String {
-        "its data are a \(copy == .whole ? "full member" : "witness")'s: empty its data directory, and start it again"
+        "its data is that of a \(copy == .whole ? "full member" : "witness"): empty its data directory, and start it "
+            + "again"
     }
 
     /// Whether this node knows if it is a witness. Before its first command, and before a configuration names it, it
@@ -65,7 +66,7 @@ extension RaftEngine {
     }
 
     /// The last entry that a full voter has on disk. It limits what witnesses get while the leader is outside its
-    /// configuration (rule M4), because this leader cannot lead again after it has transferred its leadership.
+    /// configuration (rule M4), because this leader cannot lead again after it has handed its leadership over.
     private var lastAtFullVoters: LogIndex {
         var last = LogIndex.zero
         for (slot, record) in membership.members.enumerated()

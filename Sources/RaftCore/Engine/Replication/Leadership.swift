@@ -88,7 +88,7 @@ package struct Progress: Hashable, Sendable {
     package var isSuspect = false
     /// Whether the peer has reported that its disk is full (rule D4).
     package internal(set) var lacksRoom = false
-    /// Whether the peer's machine has halted (rule C11); nil until the peer has reported it.
+    /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
     /// The peer's last report on how well it could lead (rule T3).
     var fitness = Fitness()

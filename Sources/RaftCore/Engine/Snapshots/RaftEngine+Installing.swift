@@ -12,7 +12,8 @@ extension RaftEngine {
         let snapshot = request.snapshot
         guard snapshot.cluster == hard.cluster, snapshot.last.term <= term else {
             effects.append(
-                .trace(.protocolViolation("the leader of term \(term) sent a snapshot that cannot be its own")))
+                .trace(.protocolViolation("the leader of term \(term) sent a snapshot that is impossible for its term"))
+            )
             return
         }
         snapshots.stream = request.stream

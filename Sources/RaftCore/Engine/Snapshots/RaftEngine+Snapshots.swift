@@ -115,7 +115,7 @@ extension RaftEngine {
         if !knowsOwnCopy {
             return "this node does not know yet whether it is a full member or a witness: try again later"
         }
-        if snapshots.isImpossible { return "this machine or its storage takes no snapshots" }
+        if snapshots.isImpossible { return "the state machine or the storage does not support snapshots" }
         return halt.map(Self.noSnapshot)
     }
 

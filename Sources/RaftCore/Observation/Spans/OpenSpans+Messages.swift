@@ -97,7 +97,7 @@ extension OpenSpans {
     /// Starts a span when the first piece of a snapshot arrives.
     func receivesSnapshot(_ snapshot: Snapshot) {
         guard let (peer, trace) = offered, incoming?.id != snapshot.id else { return }
-        endIncoming("another snapshot came")
+        endIncoming("another snapshot arrived")
         let fields: [TraceField] = [.peer(peer.rawValue), .index(snapshot.last.index.rawValue)]
         incoming = tracer.startSpan(.installSnapshot, in: trace, fields).map { (snapshot.id, $0) }
     }

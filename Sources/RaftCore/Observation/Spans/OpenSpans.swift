@@ -109,7 +109,7 @@ final class OpenSpans {
         apply(through: engine.commitIndex)
         end(&applies, through: engine.appliedIndex)
         guard !sent.isEmpty || !outgoing.isEmpty, engine.role != .leader else { return }
-        for span in sent.map(\.span) + outgoing.map(\.span) { end(span, "the node does not lead any more") }
+        for span in sent.map(\.span) + outgoing.map(\.span) { end(span, "the node is no longer the leader") }
         sent.removeAll()
         outgoing.removeAll()
     }
@@ -142,7 +142,7 @@ final class OpenSpans {
     func lost(after index: LogIndex) {
         entries.removeAll { $0.index > index }
         for open in (persists + commits) where open.through > index {
-            tracer.fail(open.span, because: "the entries gave way to another leader's, or found no room")
+            tracer.fail(open.span, because: "the entries were replaced by another leader's, or the disk was full")
         }
         persists.removeAll { $0.through > index }
         commits.removeAll { $0.through > index }

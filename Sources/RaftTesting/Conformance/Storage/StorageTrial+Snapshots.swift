@@ -6,9 +6,9 @@ extension StorageTrial {
     private typealias Samples = StorageSamples
 
     /// Commits a log that snapshots can cover.
-    /// - Throws: `CheckSkipped` if the storage keeps no snapshots.
+    /// - Throws: `CheckSkipped` if the storage does not support snapshots.
     func startWithSnapshots() throws {
-        if storage.snapshots == nil { throw CheckSkipped("the storage keeps no snapshots") }
+        if storage.snapshots == nil { throw CheckSkipped("the storage does not support snapshots") }
         try commit(
             StorageBatch(group: .first, entries: Samples.commands(1, 100, term: 2), hardState: Samples.hardState(2)))
     }
