@@ -59,13 +59,14 @@ struct CallErrors {
 
     /// Returns the error for a command that needs a later version of the state machine than the one in use (rule C9).
     func error(forVersion needed: Int, _ engine: RaftEngine) -> RaftError {
+        let used = engine.lastingVersion
         let missing = engine.members(without: needed)
         var reason = "all members know it, so it will be used soon: try again"
         if engine.options.holdsVersion { reason = "all members know it, but it is held: run `raftctl raise-version`" }
         if !missing.isEmpty { reason = "\(missing.namedWithHave) an older release, or no connection to this node" }
         return RaftError(
             .notSupported,
-            "the command needs version \(needed) of the state machine, and the cluster uses \(engine.settledVersion): "
+            "the command needs version \(needed) of the state machine, and the cluster uses \(used): "
                 + reason)
     }
 

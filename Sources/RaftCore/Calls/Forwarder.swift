@@ -44,6 +44,11 @@ struct Forwarder {
         // After one refusal all later commands are refused, also smaller ones, so that a batch has no gap.
         var refusal = errors.leadersRefusal(engine)
         for proposal in proposals {
+            // The command may reach a leader that lacks a later configuration of this node's log (rule C9).
+            guard proposal.version <= 1 || proposal.version <= engine.lastingVersion else {
+                tally.fail(proposal, errors.error(forVersion: proposal.version, engine))
+                continue
+            }
             if refusal == nil, !calls.add(proposal, of: engine.ownRun, until: deadline, engine.options) {
                 refusal = .tooManyCalls
             }
@@ -51,12 +56,12 @@ struct Forwarder {
         }
     }
 
-    /// Whether lost commands are not sent yet. Newer calls must not overtake them.
-    var hasUnsentLost: Bool { lostThrough > sentThrough && calls.lowest <= lostThrough }
+    /// Whether lost commands still wait. Newer calls must not overtake them.
+    var hasLost: Bool { lostThrough > 0 && calls.lowest <= lostThrough }
 
-    /// Adds calls whose entries were lost with this node's leadership, before all calls that are not sent yet.
+    /// Adds calls whose entries were lost with this node's leadership, before the newer calls that are not sent yet.
     mutating func insert(lost: [Proposal], _ engine: RaftEngine, at now: Instant) {
-        let newer = calls.take(from: sentThrough + 1).map(\.proposal)
+        let newer = calls.take(from: max(sentThrough, lostThrough) + 1).map(\.proposal)
         add(lost, engine, at: now)
         lostThrough = calls.last
         add(newer, engine, at: now)
@@ -100,6 +105,8 @@ struct Forwarder {
     /// Returns the next commands for the leader; nil if there are none, or if enough are on their way.
     mutating func nextMessage(_ engine: RaftEngine) -> Envelope? {
         guard isActive, let leader, leader == engine.leader else { return nil }
+        // During a handover this node would drop its own commands, and they would count as sent.
+        if engine.role == .leader, engine.forwardsCommands { return nil }
         let lowest = calls.lowest
         inflight.acknowledge(through: LogIndex(lowest - 1))
         guard inflight.count < engine.options.windowRequests, inflight.bytes < engine.options.windowBytes else {

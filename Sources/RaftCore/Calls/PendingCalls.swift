@@ -58,7 +58,7 @@ final class PendingCalls {
             proposals.removeLast(proposals.count - room)
         }
         // While earlier proposals may have to be forwarded, newer ones wait behind them, also on a leader.
-        if engine.forwardsCommands || (!undecided.isEmpty || forwarder.hasUnsentLost) && engine.appliesSoon {
+        if engine.forwardsCommands || (!undecided.isEmpty || forwarder.hasLost) && engine.appliesSoon {
             forwarder.add(proposals.lazy.filter(\.isForwardable), engine, at: now)
             proposals.removeAll(where: \.isForwardable)
         }
@@ -108,8 +108,9 @@ final class PendingCalls {
 
     /// Ends the proposals whose entries the state machine skips, because it restores a snapshot.
     func willRestore(through index: LogIndex, _ engine: RaftEngine, at now: Instant) {
+        // The snapshot's last entry is committed, so its term also decides the proposals behind it.
+        decide(through: index, engine, at: now)
         giveUp(applyQueue.waiters.take(through: index).all.map(\.proposal), .coveredBySnapshot)
-        decide(through: applyQueue.dueThrough, engine, at: now)
     }
 
     private func decide(through index: LogIndex, _ engine: RaftEngine, at now: Instant) {
@@ -117,15 +118,13 @@ final class PendingCalls {
         let newer = applyQueue.waiters.take(after: applyQueue.dueThrough)
         applyQueue.waiters.append(WaiterQueue(decision.committed + newer))
         giveUp(decision.covered, .coveredBySnapshot)
-        var again: [Proposal] = []
-        for proposal in decision.lost {
-            if proposal.isForwardable, engine.appliesSoon {
-                again.append(proposal)
-            } else {
-                tally.fail(proposal, errors.error(forLost: proposal, engine, at: now))
-            }
+        let goesOn = { (proposal: Proposal) in proposal.isForwardable && engine.appliesSoon }
+        for proposal in decision.behindGap + decision.lost.filter({ !goesOn($0) }) {
+            tally.fail(proposal, errors.error(forLost: proposal, engine, at: now))
         }
-        if !again.isEmpty { forwarder.insert(lost: again, engine, at: now) }
+        if decision.lost.contains(where: goesOn) {
+            forwarder.insert(lost: decision.lost.filter(goesOn), engine, at: now)
+        }
     }
 
     /// Whether calls wait for another leader.

@@ -22,6 +22,8 @@ package class Proposal: @unchecked Sendable {
     let isRemote: Bool
     /// Whether the proposal has a fence or a session.
     var isSpecial: Bool { fence != nil || session != nil }
+    /// The batch that the proposal belongs to; nil for a single command.
+    var batch: ProposalGroup? { nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).
     var isForwardable: Bool { !isSpecial && !isRemote }
 
@@ -123,6 +125,7 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
     // Unchecked, because the outcome is written once, before this proposal counts as ended, and read after all have.
     // The group's counter orders the two.
     private let group: ProposalGroup
+    override var batch: ProposalGroup? { group }
     package private(set) var outcome: Result<Output, RaftError> = .failure(.shuttingDown)
 
     package init(payload: [UInt8], version: Int, fence: Term?, trace: TraceContext?, group: ProposalGroup) {

@@ -10,12 +10,17 @@ struct UndecidedProposals {
         var committed: [Waiter] = []
         /// The proposals that can never be committed, in the order of their arrival.
         var lost: [Proposal] = []
+        /// Lost proposals that must not be forwarded, because the outcome of an earlier one of their batch is unknown.
+        /// Only the first commands of a batch may be applied.
+        var behindGap: [Proposal] = []
         /// The proposals at indexes that a snapshot from the leader covers. Their outcome is unknown.
         var covered: [Proposal] = []
     }
 
     /// In the order of arrival, each with the end of its leadership.
     private var list: [(waiter: Waiter, since: Instant)] = []
+    /// The batches of which a proposal was covered.
+    private var brokenBatches: [ProposalGroup] = []
     /// The time of the next call of `takeOverdue`; `distantFuture` if no proposal waits.
     private(set) var nextCheck = Instant.distantFuture
 
@@ -32,21 +37,28 @@ struct UndecidedProposals {
     mutating func decide(through index: LogIndex, after seen: LogIndex, in log: EngineLog) -> Decision {
         var decision = Decision()
         let lastTerm = log.terms.term(at: index) ?? .zero
+        var brokenBatches = brokenBatches
         list.removeAll { waiter, _ in
             let id = waiter.id
             if id.index > seen, id.index <= log.base.index {
                 decision.covered.append(waiter.proposal)
+                if let batch = waiter.proposal.batch, brokenBatches.last !== batch { brokenBatches.append(batch) }
             } else if id.index > seen, id.index <= index, log.terms.term(at: id.index) == id.term {
                 decision.committed.append(waiter)
             } else if lastTerm > id.term {
                 // Terms never fall within a log, so no entry of the earlier term can follow.
-                decision.lost.append(waiter.proposal)
+                let isBehindGap = brokenBatches.contains { $0 === waiter.proposal.batch }
+                if isBehindGap {
+                    decision.behindGap.append(waiter.proposal)
+                } else {
+                    decision.lost.append(waiter.proposal)
+                }
             } else {
                 return false
             }
             return true
         }
-        if list.isEmpty { nextCheck = .distantFuture }
+        if list.isEmpty { self = Self() } else { self.brokenBatches = brokenBatches }
         return decision
     }
 
@@ -63,7 +75,7 @@ struct UndecidedProposals {
             if now - since >= limit { overdue.append(waiter.proposal) }
             return now - since >= limit
         }
-        nextCheck = list.isEmpty ? .distantFuture : now + timeout
+        if list.isEmpty { self = Self() } else { nextCheck = now + timeout }
         return overdue
     }
 

@@ -82,6 +82,60 @@ struct LostLeadershipTests {
         #expect(bench.proposals.errors.map(\.outcome) == [.unknown, .unknown] && bench.driver.load.proposals == 0)
     }
 
+    @Test("A lost command is not forwarded if the version that it needs was lost with it (W2, C9)")
+    func laterVersion() throws {
+        let bench = try Self.leader()
+        let proposal = CallbackProposal<Int>(payload: [7], version: 2) { [proposals = bench.proposals] in
+            proposals.append($0.map(\.output))
+        }
+        // A leader admits such a command as soon as it has appended the configuration with that version.
+        bench.driver.applyQueue.waiters.append([proposal], from: 3, term: 2)
+        bench.get([9], after: 2, of: 2, commit: 3)
+        bench.hear(3, term: 9)
+        #expect(bench.proposals.errors.map(\.code) == [.notSupported] && bench.forwarded().isEmpty)
+    }
+
+    @Test("A call during a handover does not overtake a command that is lost in it (W2)")
+    func duringHandover() throws {
+        let bench = try Self.leader()
+        bench.answerHeartbeat()
+        bench.propose(7)
+        bench.settle()
+        bench.driver.submit(.transfer(to: 2, givesUp: false) { _ in })
+        bench.settle()
+        try #require(bench.engine.role == .leader && bench.engine.forwardsCommands)
+        bench.propose(8)
+        bench.settle()
+        bench.get([9], after: 2, of: 2, commit: 3)
+        bench.hear(3, term: 9)
+        #expect(bench.forwarded().map(\.commands) == [[7, 8]])
+    }
+
+    @Test("A snapshot of a later term decides the proposals behind it, and leaves no gap in a batch (W2)")
+    func behindSnapshot() throws {
+        let bench = try Self.leader()
+        let group = ProposalGroup(count: 2) {}
+        let batch = [6, 7].map { GroupedProposal<Int>(payload: [$0], version: 1, fence: nil, trace: nil, group: group) }
+        bench.driver.mailbox.post(proposals: batch)
+        bench.propose(8)
+        bench.settle()
+        bench.hear(3, term: 9)
+        // The engine installs the snapshot and orders its restoration, and no entry follows.
+        let last = TestEngine.id(3, 9)
+        bench.driver.engine.log.reset(
+            to: Snapshot(last: last, cluster: TestEngine.cluster, configuration: bench.engine.committed))
+        bench.driver.calls.willRestore(through: last.index, bench.engine, at: bench.environment.now())
+        let outcomes = batch.map {
+            if case .failure(let error) = $0.outcome { error.code } else { nil as RaftError.Code? }
+        }
+        #expect(outcomes == [.unknown, .notLeader])
+        bench.driver.calls.endOverdue(bench.engine, at: bench.environment.now())
+        guard case .forwardedCommands(let message) = bench.driver.calls.nextForwarded(bench.engine)?.message else {
+            throw RaftError(.failed, "the single command is not forwarded")
+        }
+        #expect(message.commands == [8])
+    }
+
     @Test("A truncated entry may come back and be committed (W2, W3)")
     func figure8() throws { #expect(try Self.survivesTruncation(RaftOptions())) }
 

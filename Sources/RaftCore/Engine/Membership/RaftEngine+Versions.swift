@@ -33,10 +33,11 @@ struct KnownPeers: Hashable, Sendable {
 // The versions that the cluster uses: that of the state machine (rule C10), and the feature level of the log (rule
 // L13). Each node reports its own when it connects, so every node knows which members hold the cluster back.
 extension RaftEngine {
-    /// The version of the state machine that commands may need now (rule C9). Every later leader uses it too, because a
-    /// command can be forwarded.
-    package var settledVersion: Int {
-        if role == .leader, handover == nil { return membership.machineVersion }
+    /// The version of the state machine that commands may need now (rule C9).
+    package var settledVersion: Int { role == .leader && handover == nil ? membership.machineVersion : lastingVersion }
+
+    /// The version of the state machine that every later leader uses too. A forwarded command may need only this one.
+    var lastingVersion: Int {
         // The first configuration of a cluster is in every log, also before a node knows that it is committed.
         let settled = committed.membership.isEmpty ? configurations.all.first { !$0.membership.isEmpty } : committed
         return settled?.membership.machineVersion ?? 1
