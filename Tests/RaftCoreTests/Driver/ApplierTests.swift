@@ -99,8 +99,7 @@ struct ApplierTests {
     }
 
     @Test(
-        "If the state machine fails, it halts before the entry, and every waiter of the batch gets a result (C7, C11, "
-            + "W1)"
+        "If the applier fails, it halts before the entry, and every waiter of the batch gets a result (C7, C11, W1)"
     )
     func failure() {
         var waiters = waiters(from: 1, count: 4)
@@ -176,8 +175,7 @@ struct ApplierTests {
     }
 
     @Test(
-        "The state machine halts before a snapshot at which three processes have crashed, and restores a later one "
-            + "(C12)"
+        "The applier halts before a snapshot at which three processes have crashed, and restores a later one (C12)"
     )
     func crashedAtSnapshot() throws {
         let broken = SessionBench(Adder(), crashes: .crashed(at: .restoring(1)))
