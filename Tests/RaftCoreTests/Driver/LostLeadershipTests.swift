@@ -123,7 +123,7 @@ struct LostLeadershipTests {
         // The engine installs the snapshot and orders its restoration, and no entry follows.
         let last = TestEngine.id(3, 9)
         bench.driver.engine.log.reset(
-            to: Snapshot(last: last, cluster: TestEngine.cluster, configuration: bench.engine.committed))
+            to: Snapshot(last: last, cluster: TestEngine.cluster, configuration: bench.engine.committed, size: 9))
         bench.driver.calls.willRestore(through: last.index, bench.engine, at: bench.environment.now())
         let outcomes = batch.map {
             if case .failure(let error) = $0.outcome { error.code } else { nil as RaftError.Code? }
