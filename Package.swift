@@ -129,7 +129,7 @@ let development: [Target] = [
     example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
     tests("RaftMembershipTests", ["RaftMembership"]),
     tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
-    tests("RaftCoreTests", ["RaftCore", "RaftMemory", "RaftTracingSpans"]),
+    tests("RaftCoreTests", ["RaftCore", "RaftMemory", "RaftTracingSpans", "TestHelpers"]),
     tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
     tests("RaftMemoryTests", ["RaftMemory", "RaftTracingSpans"]),
     tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
@@ -145,7 +145,9 @@ let development: [Target] = [
     tests("RaftSimulationTests", ["RaftProof", "TestHelpers"], exclude: ["Data"]),
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
-    .testTarget(name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder"], packageAccess: false),
+    .testTarget(
+        name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder", "TestHelpers"],
+        packageAccess: false),
     tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
         "IntegrationTests",

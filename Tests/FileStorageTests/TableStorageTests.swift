@@ -1,10 +1,12 @@
 import FileStorage
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Test("The guide's storage without a log in memory passes the conformance suite")
 func tableConforms() async throws {
     var options = StorageConformanceOptions()
     options.keepsFiles = false
+    if !isProving { (options.histories, options.largestEntry, options.mostEntries) = (1, 1 << 17, 500) }
     try await StorageConformance(options: options) { _ in TableStorage(Database()) }.check().requireConformance()
 }

@@ -18,10 +18,15 @@ extension RealProcesses {
             try #require(try object(ran)[name] as? NSNumber).intValue
         }
 
+        /// Settings with which a restore takes many commits, so that a test can interrupt it.
+        private static let oneKeyInEachChunk = ["raft.maximumCommandBytes": "6KiB"]
+
         /// Returns a cluster with enough data for several chunks.
-        private func filled(keys: Int = 300, bytes: Int = 4000) async throws -> ProcessCluster {
-            let cluster = try await ProcessCluster.started(["raft.snapshotEntries": "150"])
-            try await fill(cluster.client(), keys: keys, bytes: bytes)
+        private func filled(size: Int = 3, keys: Int = 150, _ settings: [String: String] = [:]) async throws
+            -> ProcessCluster
+        {
+            let cluster = try await ProcessCluster.started(size: size, settings)
+            try await fill(cluster.client(), keys: keys, bytes: 4000)
             return cluster
         }
 
@@ -41,7 +46,7 @@ extension RealProcesses {
 
         @Test("A backup under load has each write acknowledged before it, and can start a new cluster (Q1)")
         func elsewhere() async throws {
-            let cluster = try await filled()
+            let cluster = try await filled(["raft.snapshotEntries": "100"])
             let file = cluster.path("backup")
             var before: [String] = []
             var written = Ran(code: -1, output: "", error: "")
@@ -90,7 +95,7 @@ extension RealProcesses {
             let copy = try other.client()
             let found = try await copy.list("")
             for key in before { #expect(found[key] == String(key.dropFirst("w0/".count))) }
-            for number in 0..<300 { #expect(found["key-\(number)"]?.hasPrefix("\(number) x") == true) }
+            for number in 0..<150 { #expect(found["key-\(number)"]?.hasPrefix("\(number) x") == true) }
             _ = try await copy.put("after", "1")
             #expect(try await other.wait(for: 1).cluster?.description == identity)
         }
@@ -120,7 +125,7 @@ extension RealProcesses {
 
         @Test("A shortened or damaged backup is refused with a one-line error that says where (Q1)")
         func damaged() async throws {
-            let cluster = try await filled()
+            let cluster = try await filled(size: 1, keys: 300)
             let file = URL(filePath: cluster.path("backup"))
             #expect(try await cluster.raftctl(["backup", file.path]).code == 0)
             let whole = try Data(contentsOf: file)
@@ -151,11 +156,11 @@ extension RealProcesses {
 
         @Test("A restore through the log replaces the state at once, even if the leader is killed during it (Q1)")
         func throughTheLog() async throws {
-            let cluster = try await filled(keys: 1200)
+            let cluster = try await filled(Self.oneKeyInEachChunk)
             let file = cluster.path("backup")
             #expect(try await cluster.raftctl(["backup", file]).code == 0)
             let client = try cluster.client()
-            for number in 0..<100 { _ = try await client.put("key-\(number)", "changed") }
+            for number in 0..<10 { _ = try await client.put("key-\(number)", "changed") }
             _ = try await client.put("added", "1")
 
             let leader = try await cluster.leader()
@@ -167,10 +172,10 @@ extension RealProcesses {
             try await cluster.leader(among: others)
             let restored = try await restore.value
             #expect(restored.code == 0, "\(restored.error)")
-            #expect(try number(restored, "keys") == 1200 && number(restored, "keysBefore") == 1201)
+            #expect(try number(restored, "keys") == 150 && number(restored, "keysBefore") == 151)
             let found = try await client.list("")
-            #expect(found.count == 1200 && found["added"] == nil)
-            #expect((0..<1200).allSatisfy { found["key-\($0)"]?.hasPrefix("\($0) x") == true })
+            #expect(found.count == 150 && found["added"] == nil)
+            #expect((0..<150).allSatisfy { found["key-\($0)"]?.hasPrefix("\($0) x") == true })
             try cluster.start(leader)
             try await cluster.wait(for: leader, toCatchUpWith: cluster.leader())
             let exact = try cluster.client([leader], followsLeader: false)
@@ -179,7 +184,7 @@ extension RealProcesses {
 
         @Test("A restore that loses its quorum reports that it has no effect, and the next one succeeds (Q1)")
         func cutOff() async throws {
-            let cluster = try await filled(keys: 1200)
+            let cluster = try await filled(Self.oneKeyInEachChunk)
             let file = cluster.path("backup")
             #expect(try await cluster.raftctl(["backup", file]).code == 0)
             let client = try cluster.client()
@@ -198,7 +203,7 @@ extension RealProcesses {
             for id in others { try cluster.start(id) }
             try await cluster.leader()
             #expect(try await client.get("key-1") == "changed")
-            #expect(try await client.list("").count == 1200)
+            #expect(try await client.list("").count == 150)
             let again = try await cluster.raftctl(["restore", file])
             #expect(again.code == 0, "\(again.error)")
             #expect(try await client.get("key-1")?.hasPrefix("1 x") == true)

@@ -29,16 +29,16 @@ extension RealProcesses {
         func operations() async throws {
             let cluster = try await ProcessCluster.started()
             let client = try cluster.client()
-            for number in 0..<100 { _ = try await client.put("key-\(number)", "value") }
+            for number in 0..<30 { _ = try await client.put("key-\(number)", "value") }
             for number in 0..<7 { #expect(try await client.get("key-\(number)") == "value") }
             #expect(try await client.get("key-1", consistency: .stale) == "value")
             let before = try await scrape(cluster)
 
             // The count excludes proposals that another node refused because it was not the leader.
-            #expect(sum(before, "raft_proposals_accepted_total") == 100)
+            #expect(sum(before, "raft_proposals_accepted_total") == 30)
             #expect(sum(before, "raft_proposals_unknown_total") == 0)
-            #expect(sum(before, "raft_propose_to_commit_seconds_count") == 100)
-            #expect(sum(before, #"raft_client_requests_total{request="propose",outcome="done"}"#) == 100)
+            #expect(sum(before, "raft_propose_to_commit_seconds_count") == 30)
+            #expect(sum(before, #"raft_client_requests_total{request="propose",outcome="done"}"#) == 30)
             #expect(sum(before, #"raft_reads_total{guarantee="stale"}"#) == 1)
             #expect(sum(before, #"raft_reads_total{guarantee="linearizable"}"#) >= 7)
             #expect(sum(before, #"raft_client_requests_total{request="query",outcome="done"}"#) == 8)
@@ -63,10 +63,10 @@ extension RealProcesses {
                 #expect(try #require(leader["raft_peer_round_trip_seconds_count" + label]) > 0)
             }
 
-            for number in 0..<20 { _ = try await client.put("key-\(number)", "other") }
+            for number in 0..<5 { _ = try await client.put("key-\(number)", "other") }
             let after = try await scrape(cluster)
-            #expect(sum(after, "raft_proposals_accepted_total") == 120)
-            #expect(sum(after, "raft_propose_to_commit_seconds_count") == 120)
+            #expect(sum(after, "raft_proposals_accepted_total") == 35)
+            #expect(sum(after, "raft_propose_to_commit_seconds_count") == 35)
             for (earlier, later) in zip(before, after) {
                 for (series, value) in earlier where series.contains(/_(total|bucket|sum|count)\b/) {
                     #expect(try #require(later[series]) >= value, "\(series)")

@@ -10,6 +10,8 @@ import Testing
 extension RealProcesses {
     @Suite("Recovering real processes after the loss of a majority")
     struct RecoveryTests {
+        private static let writes = isProving ? 200 : 70
+
         private func recover(_ cluster: ProcessCluster, node id: Int, _ arguments: [String]) async throws -> Ran {
             try await Ran.program("raftd", ["recover", "--config", cluster.path("\(id).yaml")] + arguments)
         }
@@ -20,11 +22,11 @@ extension RealProcesses {
             try await cluster.leader()
             let client = try cluster.client()
             var written: [String: LogIndex] = [:]
-            for number in 1...200 {
+            for number in 1...Self.writes {
                 let index = try await client.put("key-\(number)", "\(number)")
                 written["key-\(number)"] = index
                 // Two of three nodes acknowledge a write. The survivor must have all writes but the last.
-                guard number == 199 else { continue }
+                guard number == Self.writes - 1 else { continue }
                 try await cluster.wait(for: 3, "has all of it on its disk") { $0.appliedIndex >= index }
             }
             cluster.killAll()
@@ -67,7 +69,7 @@ extension RealProcesses {
             let client = try cluster.client([3])
             let found = try await client.list("key-")
             for (key, index) in written where index.rawValue <= last { #expect(found[key] != nil, "\(key)") }
-            #expect(found.count >= 199)
+            #expect(found.count >= Self.writes - 1)
 
             // Start empty nodes with the old ids. Their settings still ask to form a cluster of all three.
             for id in [1, 2] { try await cluster.add(id, at: [3]) }

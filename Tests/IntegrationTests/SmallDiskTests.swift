@@ -16,7 +16,7 @@ struct SmallDiskTests {
         }
     }
 
-    @Test("A node with little state writes six times what its disk can hold, and is never full (D14)")
+    @Test("A node with little state writes more than its disk can hold, and is never full (D14)")
     func writesOn() async throws {
         let directory = try TemporaryDirectory()
         var options = LMDBOptions()
@@ -30,11 +30,12 @@ struct SmallDiskTests {
         try await raft.bootstrap([1: directory.socket()])
         _ = try await raft.waitForLeader()
         // Without the rule, there are 10,000 entries between two snapshots, and 1,000 before them stay in the log.
+        let batches = isProving ? 400 : 100
         let commands = [String](repeating: String(repeating: "x", count: 10_000), count: 50)
-        for _ in 0..<400 {
+        for _ in 0..<batches {
             for outcome in try await raft.propose(batch: commands) { _ = try outcome.get() }
         }
-        #expect(try await raft.read { $0.total } == 200_000_000)
+        #expect(try await raft.read { $0.total } == batches * 500_000)
         await raft.shutdown()
     }
 }

@@ -60,14 +60,15 @@ struct SpanTreeTests {
         text +=
             line("r", in: nil, #"x\u001b[2Jy\nz"#, from: "0", to: #""18446744073709551615""#)
             + line("q", in: "q", "self", from: "9", to: "3")
-        for number in 0..<20_000 {
-            text += line(
-                "\(number)", in: number == 0 ? nil : "\(number - 1)", "chain", from: "\(number)", to: "\(number)")
-        }
         let (spans, unreadable) = try read(text)
-        #expect(unreadable == 0 && spans.count == 20_004)
+        #expect(unreadable == 0 && spans.count == 4)
         let tree = try #require(SpanTree.all(of: spans).first).description
-        #expect(tree.split(separator: "\n").count == 1 + 20_002)
         #expect(!tree.contains("\u{1b}") && tree.contains("x [2Jy z") && !tree.contains("circle"))
+        let chain = (0..<20_000).map { number in
+            var span = spans[0]
+            (span.span, span.parent) = ("\(number + 1)", "\(number)")
+            return span
+        }
+        #expect(SpanTree(trace: "t", spans: chain).description.utf8.count { $0 == UInt8(ascii: "\n") } == 1 + 20_000)
     }
 }

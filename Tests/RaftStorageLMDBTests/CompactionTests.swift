@@ -175,7 +175,8 @@ struct CompactionTests {
         options.recorder = .systemCalls
         options.scratchFiles = ["LOCK"]
         // A compaction makes many system calls, and is the same after each commit.
-        options.crashedCommits = 4
+        options.crashedCommits = isProving ? 4 : 1
+        if !isProving { options.histories = 1 }
         let storage = TemporaryDirectory.options()
         return StorageConformance(options: options) { directory in
             try StorageProvider.durable(in: directory) { directory, context in

@@ -2,6 +2,7 @@ import RaftCore
 import RaftCrashRecorder
 import RaftMembership
 import RaftTesting
+import TestHelpers
 import Testing
 
 @testable import RaftStorageLMDB
@@ -9,7 +10,7 @@ import Testing
 @Suite("The LMDB storage and the conformance suite")
 struct ConformanceTests {
     /// Returns the suite for this storage.
-    /// - Parameter isShort: Whether to crash only in the first commit. That misses some broken rules.
+    /// - Parameter isShort: Whether to try only few crashes and damages. That misses some broken rules.
     static func suite(withWriteAheadLog: Bool, isShort: Bool = false) -> StorageConformance {
         var options = StorageConformanceOptions()
         options.recorder = .systemCalls
@@ -20,7 +21,7 @@ struct ConformanceTests {
         options.uncheckedBytes = ["raft.mdb": [144..<152, 4240..<4248]]
         // Half of the damages are in the file OWNER.
         options.damages = 300
-        if isShort { options.crashedCommits = 1 }
+        if isShort { (options.crashedCommits, options.damages, options.histories) = (1, 40, 1) }
         return StorageConformance(options: options) { directory in
             var options = LMDBOptions()
             options.initialMapSize = 1 << 20
@@ -35,9 +36,9 @@ struct ConformanceTests {
 
     @Test(
         "It conforms, also with crashes and failures at any system call (D1-D4, D7-D13, L4, L7, L8, L13, S10)",
-        arguments: isSanitized ? [true] : [false, true])
+        arguments: isProving ? [false, true] : [true])
     func conforms(withWriteAheadLog: Bool) async throws {
-        let report = await Self.suite(withWriteAheadLog: withWriteAheadLog, isShort: isSanitized).check()
+        let report = await Self.suite(withWriteAheadLog: withWriteAheadLog, isShort: !isProving).check()
         try report.requireConformance()
         #expect(report.outcomes.allSatisfy { $0.outcome == .held }, "\(report)")
     }

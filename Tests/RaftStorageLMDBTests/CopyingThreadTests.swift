@@ -57,7 +57,7 @@ struct CopyingThreadTests {
         let recording = try #require(CrashRecorder.systemCalls.start(place.data))
         // The number of calls when each commit had returned.
         var returned: [Int] = []
-        for number in 1...11 {
+        for number in 1...(isProving ? 11 : 3) {
             try storage.commit([Self.batch(number)])
             returned.append(recording.calls().count)
         }
@@ -95,7 +95,7 @@ struct CopyingThreadTests {
 
     @Test("An error or a full disk at a call of either thread loses nothing (D2, D4)", arguments: [false, true])
     func failures(isFull: Bool) throws {
-        for call in 0..<16 {
+        for call in stride(from: 0, to: 16, by: isProving ? 1 : 3) {
             let place = try TemporaryDirectory()
             let storage = try place.open(Self.options())
             let recording = try #require(CrashRecorder.systemCalls.start(place.data))

@@ -269,7 +269,9 @@ struct DamageTests {
 
     // The transaction number on a meta page has no checksum. If it changes to a lower valid number, the storage returns
     // the complete state of the previous commit. M10 detects this, so this test does not change these bytes.
-    @Test("Whatever byte changes, the result is the same data or an error, never a crash (D3)", arguments: [1, 2, 3])
+    @Test(
+        "Whatever byte changes, the result is the same data or an error, never a crash (D3)",
+        arguments: isProving ? [1, 2, 3] : [1])
     func flips(seed: UInt64) throws {
         let storage = try place.open()
         let second = GroupID(rawValue: 2)
@@ -287,7 +289,7 @@ struct DamageTests {
         let bytes = try place.bytes()
         let used = try LMDBInspection(directory: place.data).usedBytes
         var dice = RandomNumbers(seed: seed)
-        for _ in 0..<250 {
+        for _ in 0..<(isProving ? 250 : 60) {
             // Changes page headers and nodes more often than values, and meta pages most often.
             let page = Int.random(in: 0..<3, using: &dice) == 0 ? Int.random(in: 0..<2, using: &dice) : nil
             let start = (page ?? Int.random(in: 0..<used / 4096, using: &dice)) * 4096

@@ -18,7 +18,8 @@ struct RandomHistoryTests {
     }
 
     @Test(
-        "The storage agrees with a plain array after random batches, restarts and crashes (D1, L7)", arguments: 1...12)
+        "The storage agrees with a plain array after random batches, restarts and crashes (D1, L7)",
+        arguments: isProving ? 1...12 : 6...7)
     func history(seed: Int) throws {
         var dice = RandomNumbers(seed: UInt64(seed))
         let place = try TemporaryDirectory()
@@ -30,7 +31,7 @@ struct RandomHistoryTests {
         }
         var models = [Model](repeating: Model(), count: 3)
         var storage = try place.open(options)
-        for step in 0..<150 {
+        for step in 0..<(isProving ? 150 : 50) {
             var batches: [StorageBatch] = []
             for _ in 0..<Int.random(in: 1...3, using: &dice) {
                 let which = Int.random(in: 0..<models.count, using: &dice)

@@ -193,7 +193,9 @@ struct HostileBytesTests {
         await one.stop()
     }
 
-    @Test("Random bytes, and frames with random damage, never get past the decoder or trap", arguments: 0..<20)
+    @Test(
+        "Random bytes, and frames with random damage, never get past the decoder or trap",
+        arguments: 0..<(isProving ? 20 : 3))
     func fuzz(round: UInt64) throws {
         let seed = 0x5EED_0000 + round
         var random = RandomNumbers(seed: seed)
@@ -231,7 +233,9 @@ struct HostileBytesTests {
         }
     }
 
-    @Test("Random damage to a body is an error or another message, never a trap (V15)", arguments: 0..<20)
+    @Test(
+        "Random damage to a body is an error or another message, never a trap (V15)",
+        arguments: 0..<(isProving ? 20 : 3))
     func bodies(round: UInt64) throws {
         let seed = 0xB0D1_0000 + round
         var random = RandomNumbers(seed: seed)

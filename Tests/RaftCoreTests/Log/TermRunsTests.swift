@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 @Suite("The terms of a compacted log")
@@ -23,11 +24,11 @@ struct TermRunsTests {
         }
     }
 
-    /// Returns every log of at most six entries whose term increases by at most two per entry.
+    /// Returns every log of at most six entries (four in `make test`) whose term increases by at most two per entry.
     static func logs(on base: LogID) -> [Naive] {
         var logs = [Naive(base: base, entries: [])]
         for log in 0... {
-            guard log < logs.count, logs[log].entries.count < 6 else { break }
+            guard log < logs.count, logs[log].entries.count < (isProving ? 6 : 4) else { break }
             let last = logs[log].entries.last ?? base
             for rise in 0...2 as ClosedRange<UInt64> where last.term.rawValue + rise > 0 {
                 var longer = logs[log]
@@ -58,7 +59,7 @@ struct TermRunsTests {
                 }
             }
         }
-        #expect(checked > 20_000)
+        #expect(checked > (isProving ? 20_000 : 1_000))
     }
 
     private static func reads(_ runs: TermRuns, as log: Naive) -> Bool {

@@ -1,5 +1,6 @@
 import RaftMembership
 import RaftMemory
+import TestHelpers
 import Testing
 
 @testable import RaftCore
@@ -140,7 +141,8 @@ struct MarkHistoryTests {
     }
 
     @Test(
-        "A crash at any step never counts as lost data, and every older copy of the data does (M10)", arguments: 1...60)
+        "A crash at any step never counts as lost data, and every older copy of the data does (M10)",
+        arguments: 1...(isProving ? 60 : 8))
     func randomHistory(seed: Int) throws {
         let node = try SimulatedNode(seed: UInt64(seed))
         for _ in 0..<60 { try node.step() }

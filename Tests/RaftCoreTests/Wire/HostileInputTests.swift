@@ -1,5 +1,6 @@
 @testable import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 /// Tests that any input leads to a value or an error, and never to a trap (rules V15, L13, D3 and N2).
@@ -49,7 +50,7 @@ struct HostileInputTests {
                 try? bytes.withUnsafeBytes { try format.read($0) }
             }
         }
-        for _ in 0..<2000 {
+        for _ in 0..<(isProving ? 2000 : 200) {
             var bytes = format.bytes
             for _ in 0...random.next(in: 0...6) {
                 bytes[Int(random.next(in: 0...UInt64(bytes.count - 1)))] = UInt8(truncatingIfNeeded: random.next())

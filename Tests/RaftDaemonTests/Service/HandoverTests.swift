@@ -38,7 +38,7 @@ struct HandoverTests {
         }
     }
 
-    @Test("It hands over first, so that another node leads without an election timeout (T1)")
+    @Test("It hands over first, and tells the others not to give it back (T1, T3)")
     func handover() async throws {
         try await withCluster { nodes, sinks, leader in
             let term = await nodes[leader].raft.status().term
@@ -49,21 +49,13 @@ struct HandoverTests {
             #expect(successor.id != nodes[leader].configuration.id)
             let metrics = await nodes[Int(successor.id.rawValue) - 1].raft.status()
             #expect(metrics.role == .leader && metrics.term == term.next)
-            // A node that is not the leader has no leadership to hand over.
-            await nodes[leader].handOver()
-            #expect(sinks[leader].events(of: .transferStarted).count == 1)
-        }
-    }
-
-    @Test("It tells the cluster that it shuts down, so that it does not get leadership back (T3)")
-    func announces() async throws {
-        try await withCluster { nodes, _, leader in
-            await nodes[leader].handOver()
-            let successor = try #require(await nodes[leader].raft.status().leader)
             await #expect(throws: RaftError.self) {
                 try await nodes[Int(successor.id.rawValue) - 1].raft.transferLeadership(
                     to: nodes[leader].configuration.id)
             }
+            // A node that is not the leader has no leadership to hand over.
+            await nodes[leader].handOver()
+            #expect(sinks[leader].events(of: .transferStarted).count == 1)
         }
     }
 
