@@ -66,10 +66,10 @@ let sources: [Target] = [
         "RaftDaemon",
         core + sockets + [
             "RaftTracingJournald", "RaftTracingSpans", "RaftMetricsExport", "RaftMemory", "RaftFiles",
-            "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
+            "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             metrics, arguments, lifecycle, signals, logging, yams,
         ]),
-    program("raftd", ["RaftDaemon"]),
+    program("raftd", ["RaftDaemon", "RaftKeyValue"]),
     program("raftctl", core + ["RaftClient", "RaftKeyValue", "RaftTracingSpans", arguments]),
 
     // Threads, clocks and random numbers.

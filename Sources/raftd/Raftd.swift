@@ -1,6 +1,7 @@
 import RaftDaemon
+import RaftKeyValue
 
 /// The daemon of this package: a node that keeps keys and values.
 @main struct Raftd: Daemon {
-    static let modules: [RaftModule] = [.keyValue]
+    static let modules: [RaftModule] = [.machine("keyvalue") { _ in KeyValueMachine() }]
 }

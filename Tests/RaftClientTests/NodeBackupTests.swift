@@ -17,7 +17,7 @@ struct NodeBackupTests {
     private func withNode(_ body: (DaemonNode, RaftClient, String) async throws -> Void) async throws {
         let temporary = try TemporaryDirectory()
         let directory = temporary.path
-        let registry = try ModuleRegistry(modules: [.keyValue])
+        let registry = try ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }])
         let configuration = try NodeConfiguration(
             yaml: """
                 cluster: test

@@ -1,5 +1,11 @@
 import RaftDaemon
+import RaftKeyValue
 import TestHelpers
+
+extension RaftModule {
+    /// The state machine of `raftd`.
+    static let keyValue = machine("keyvalue") { _ in KeyValueMachine() }
+}
 
 /// The example settings from the documentation.
 let exampleYAML = """

@@ -12,6 +12,10 @@
 
     @testable import RaftDaemon
 
+    extension RaftModule {
+        fileprivate static let keyValue = machine("keyvalue") { _ in KeyValueMachine() }
+    }
+
     @Suite("A daemon with certificates", .timeLimit(.minutes(1)))
     struct DaemonTLSTests {
         /// The files of a cluster of one node, which serves clients and metrics over TCP.

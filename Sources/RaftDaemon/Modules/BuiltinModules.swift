@@ -1,5 +1,4 @@
 import RaftCore
-import RaftKeyValue
 import RaftMemory
 import RaftStorageLMDB
 import RaftTracing
@@ -7,9 +6,6 @@ import RaftTracingJournald
 import RaftTransportUnix
 
 extension RaftModule {
-    /// The key-value state machine `keyvalue`, which `raftctl put` and `raftctl get` talk to.
-    public static let keyValue = machine("keyvalue") { _ in KeyValueMachine() }
-
     /// The modules that every daemon has.
     static let builtin: [RaftModule] = [
         storage("lmdb", inspect: InspectionReport.lmdb) { context in

@@ -160,7 +160,7 @@ extension PackageTemplate {
                         "port", .integer(in: 1...65535), default: 7300, summary: "The TCP port on this host")
 
                     static let modules: [RaftModule] = [
-                        .keyValue,
+                        .machine("keyvalue") { _ in KeyValueMachine() },
                         .gateway("\(name)", settings: [port], machine: KeyValueMachine.self) { context, machine in
                             \(type)Gateway(
                                 machine, port: try context.integer("port"),

@@ -106,6 +106,7 @@ package struct PackageTemplate: Sendable {
             let own = names.map { ".product(name: \"\($0)\", package: \"\(dependency.identity)\")" }
             return (own + others).map { "\n                \($0)," }.joined()
         }
+        let daemonProducts = kind == .machine ? ["RaftDaemon"] : ["RaftDaemon", "RaftKeyValue"]
         let packages = ([dependency.declaration] + parts.otherPackages).map { "\n        \($0)," }.joined()
         return """
             // swift-tools-version: 6.2
@@ -127,7 +128,7 @@ package struct PackageTemplate: Sendable {
                     .executableTarget(
                         name: "\(name)-daemon",
                         dependencies: [
-                            "\(type)Plugin",\(products(["RaftDaemon"]))
+                            "\(type)Plugin",\(products(daemonProducts))
                         ]),
                     .testTarget(
                         name: "\(type)PluginTests",

@@ -54,6 +54,7 @@ extension PackageTemplate {
                 """,
             daemon: """
                 import RaftDaemon
+                import RaftKeyValue
                 import \(type)Plugin
 
                 /// A node of a cluster that keeps keys and values, with its events in a `\(type)Sink`.
@@ -62,7 +63,7 @@ extension PackageTemplate {
                         "file", .path, default: "events.log", summary: "The file for events")
 
                     static let modules: [RaftModule] = [
-                        .keyValue,
+                        .machine("keyvalue") { _ in KeyValueMachine() },
                         .sink("\(name)", settings: [file]) { try \(type)Sink(path: $0.text("file")) },
                     ]
                 }

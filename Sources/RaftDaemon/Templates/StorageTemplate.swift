@@ -79,12 +79,13 @@ extension PackageTemplate {
                 """,
             daemon: """
                 import RaftDaemon
+                import RaftKeyValue
                 import \(type)Plugin
 
                 /// A node of a cluster that keeps keys and values, with its log in a `\(type)Storage`.
                 @main struct \(type)Daemon: Daemon {
                     static let modules: [RaftModule] = [
-                        .keyValue,
+                        .machine("keyvalue") { _ in KeyValueMachine() },
                         .storage("\(name)") { \(type)Storage.provider(in: try $0.dataDirectory()) },
                     ]
                 }
