@@ -67,7 +67,7 @@ let sources: [Target] = [
         core + sockets + [
             "RaftTracingJournald", "RaftTracingSpans", "RaftMetricsExport", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
-            metrics, arguments, lifecycle, signals, logging, yams,
+            nioHTTP1, metrics, arguments, lifecycle, signals, logging, yams,
         ]),
     program("raftd", ["RaftDaemon", "RaftKeyValue"]),
     program("raftctl", core + ["RaftClient", "RaftKeyValue", "RaftTracingSpans", arguments]),

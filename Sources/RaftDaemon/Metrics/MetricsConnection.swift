@@ -1,9 +1,11 @@
 import NIOCore
+import NIOHTTP1
 import RaftMetricsExport
 
 /// A connection of a metrics collector. It serves one request and is then closed. Used on its event loop.
 final class MetricsConnection: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundOut = HTTPServerResponsePart
 
     private enum Phase {
         case reading
@@ -19,7 +21,8 @@ final class MetricsConnection: ChannelInboundHandler {
     private let hub: MetricsHub
     private var phase = Phase.reading
     private var context: ChannelHandlerContext?
-    private var head = HTTPRequestHead()
+    /// False for a HEAD request, whose response only says how long the body is.
+    private var includesBody = true
     private var deadline: Scheduled<Void>?
 
     init(hub: MetricsHub, isServed: Bool) {
@@ -29,17 +32,12 @@ final class MetricsConnection: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) {
         self.context = context
-        guard isServed else { return answer(.unavailable, "too many connections: try again later\n") }
-        schedule(hub.limits.requestTimeout) { $0.answer(.timedOut, "the request took too long\n") }
+        guard isServed else { return answer(.serviceUnavailable, "too many connections: try again later\n") }
+        schedule(hub.limits.requestTimeout) { $0.answer(.requestTimeout, "the request took too long\n") }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard case .reading = phase else { return }
-        switch head.append(unwrapInboundIn(data).readableBytesView) {
-        case .incomplete: break
-        case .refused(let status): answer(status, status.reason + "\n")
-        case .request(let request): serve(request)
-        }
+        if case .reading = phase, case .head(let request) = unwrapInboundIn(data) { serve(request) }
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -53,45 +51,60 @@ final class MetricsConnection: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(event)
     }
 
-    // A reset is handled like a normal close.
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        switch error {
+        // The end of the input has an event of its own, and bytes after a mistake do not matter.
+        case HTTPParserError.invalidEOFState, is ByteToMessageDecoderError: break
+        case HTTPParserError.headerOverflow: answer(.requestHeaderFieldsTooLarge, "the request is too large\n")
+        case HTTPParserError.invalidVersion: answer(.httpVersionNotSupported, "use HTTP/1.1\n")
+        case is HTTPParserError: answer(.badRequest, "this is not a valid HTTP request\n")
+        default: close()
+        }
+    }
+
     func channelInactive(context: ChannelHandlerContext) { ended() }
     func handlerRemoved(context: ChannelHandlerContext) { ended() }
 
-    private func serve(_ request: HTTPRequest) {
+    private func serve(_ request: HTTPRequestHead) {
+        includesBody = request.method != .HEAD
         guard request.path == "/metrics" else { return answer(.notFound, "not found: ask for /metrics\n") }
-        guard request.method == "GET" || request.method == "HEAD" else {
+        guard request.method == .GET || request.method == .HEAD else {
             return answer(.methodNotAllowed, "use GET\n")
         }
         phase = .asking
         schedule(hub.limits.answerTimeout) { $0.close() }
         let bound = NIOLoopBound(self, eventLoop: hub.eventLoop)
-        let includesBody = request.method == "GET"
         hub.ask { [eventLoop = hub.eventLoop] report in
             // Write the response on this event loop, and not on the node's own, which has more important work.
-            eventLoop.execute { bound.value.answered(report, includesBody) }
+            eventLoop.execute { bound.value.answered(report) }
         }
     }
 
-    private func answered(_ report: MetricReport, _ includesBody: Bool) {
+    private func answered(_ report: MetricReport) {
         guard case .asking = phase else { return }
-        let text = PrometheusText.render(report)
-        leave(HTTPStatus.ok.response(text, type: PrometheusText.contentType, includesBody: includesBody))
+        leave(.ok, PrometheusText.render(report), type: PrometheusText.contentType)
     }
 
-    private func answer(_ status: HTTPStatus, _ body: String) {
+    private func answer(_ status: HTTPResponseStatus, _ body: String) {
         guard case .reading = phase else { return }
         schedule(hub.limits.answerTimeout) { $0.close() }
-        leave(status.response(body))
+        leave(status, body, type: "text/plain; charset=utf-8")
     }
 
     /// Sends the response, and closes after the client did, or after a second. If the node closed the connection while
     /// bytes of the client were unread, the client might never receive the response.
-    private func leave(_ response: String) {
+    private func leave(_ status: HTTPResponseStatus, _ body: String, type: String) {
         phase = .leaving
         guard let context else { return }
-        let sent = context.writeAndFlush(NIOAny(ByteBuffer(string: response)))
-        sent.assumeIsolated().whenComplete { [weak self] _ in
+        var headers: HTTPHeaders = [
+            "Content-Type": type, "Content-Length": "\(body.utf8.count)", "Cache-Control": "no-store",
+            "Connection": "close",
+        ]
+        if status == .methodNotAllowed { headers.add(name: "Allow", value: "GET, HEAD") }
+        let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
+        context.write(wrapOutboundOut(.head(head)), promise: nil)
+        if includesBody { context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: body)))), promise: nil) }
+        context.writeAndFlush(wrapOutboundOut(.end(nil))).assumeIsolated().whenComplete { [weak self] _ in
             guard let self, case .leaving = phase else { return }
             context.close(mode: .output, promise: nil)
             schedule(.seconds(1)) { $0.close() }
@@ -118,5 +131,31 @@ final class MetricsConnection: ChannelInboundHandler {
         deadline = nil
         context = nil
         hub.ended(self)
+    }
+}
+
+extension HTTPRequestHead {
+    /// The path of the target, without the query. A target may begin with a scheme and a host (RFC 9112, 3.2.2).
+    fileprivate var path: Substring {
+        let target = uri.prefix { $0 != "?" && $0 != "#" }
+        guard !target.hasPrefix("/"), let scheme = target.firstRange(of: "://") else { return target }
+        return target[scheme.upperBound...].drop { $0 != "/" }
+    }
+}
+
+/// A handler that passes on only the first bytes of a connection, so that the HTTP decoder never keeps more.
+final class RequestSizeLimit: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+    typealias InboundOut = ByteBuffer
+
+    private var room = 8192
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        var bytes = unwrapInboundIn(data)
+        if room > 0, let allowed = bytes.readSlice(length: min(room, bytes.readableBytes)) {
+            room -= allowed.readableBytes
+            context.fireChannelRead(wrapInboundOut(allowed))
+        }
+        if bytes.readableBytes > 0 { context.fireErrorCaught(HTTPParserError.headerOverflow) }
     }
 }

@@ -1,4 +1,5 @@
 import NIOCore
+import NIOHTTP1
 import RaftCore
 import RaftMetricsExport
 import RaftTransportUnix
@@ -29,7 +30,8 @@ final class MetricsHub {
         let connection = MetricsConnection(hub: self, isServed: servedCount < limits.maximumConnections)
         // A client may close its sending side after the request.
         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-        try channel.pipeline.syncOperations.addHandler(connection)
+        try channel.pipeline.syncOperations.addHandlers(
+            RequestSizeLimit(), ByteToMessageHandler(HTTPRequestDecoder()), HTTPResponseEncoder(), connection)
         connections[ObjectIdentifier(connection)] = connection
         if connection.isServed { servedCount += 1 }
     }

@@ -10,6 +10,11 @@ import Testing
 struct MetricsServerTests {
     private static let get = "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
 
+    private static func request(ofBytes count: Int) -> String {
+        let start = "GET /metrics HTTP/1.1\r\nA: "
+        return start + String(repeating: "x", count: count - start.utf8.count - 4) + "\r\n\r\n"
+    }
+
     /// Runs `body` with a server whose metrics do not change.
     private func withServer(
         _ limits: MetricsLimits = MetricsLimits(), at text: String? = nil,
@@ -49,19 +54,36 @@ struct MetricsServerTests {
     }
 
     @Test(
+        "Each valid form of a request is answered",
+        arguments: [
+            "GET http://a:1/metrics HTTP/1.1\r\nHost: a:1\r\n\r\n", "\r\n" + get, "GET /metrics?a=b HTTP/1.0\r\n\r\n",
+            "GET /metrics HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n", get + "and more",
+            "GET /metrics HTTP/1.1\r\nContent-Length: 9000\r\n\r\n" + String(repeating: "x", count: 9000),
+            request(ofBytes: 8192),
+        ])
+    func valid(_ request: String) async throws {
+        try await withServer { address in
+            let answer = try #require(try PlainSocket.ask(request, at: address))
+            #expect(answer.head.hasPrefix("HTTP/1.1 200 ") && answer.body.hasSuffix("\nraft_term 7\n"), "\(answer)")
+        }
+    }
+
+    @Test(
         "Any other request is refused, with the correct one",
         arguments: [
             ("GET / HTTP/1.1\r\n\r\n", 404), ("POST /other HTTP/1.1\r\n\r\n", 404),
             ("POST /metrics HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello", 405),
             ("DELETE /metrics HTTP/1.0\r\n\r\n", 405),
             ("hello\r\n\r\n", 400), ("GET /metrics HTTP/3.0\r\n\r\n", 505),
-            ("GET /metrics HTTP/1.1\r\nA: " + String(repeating: "x", count: 100_000), 431),
+            ("GET http://metrics HTTP/1.1\r\n\r\n", 404), ("GET /metrics HTTP/1.1\r\nno field\r\n\r\n", 400),
+            (request(ofBytes: 8193), 431),
+            ("GET /metrics HTTP/1.1\r\nA:" + String(repeating: " ", count: 100_000), 431),
         ])
     func refused(_ request: String, _ code: Int) async throws {
         try await withServer { address in
             let answer = try #require(try PlainSocket.ask(request, at: address))
             #expect(answer.head.hasPrefix("HTTP/1.1 \(code) "), "\(answer.head)")
-            #expect(answer.head.contains("\r\nAllow: GET, HEAD\r\n") == (code == 405))
+            #expect(answer.head.contains("\r\nAllow: GET, HEAD") == (code == 405))
         }
     }
 
