@@ -2,23 +2,23 @@ import Glibc
 import RaftCore
 import RaftFiles
 
-/// Memory and disk limits of an LMDB storage. The defaults suit nodes of any size.
+/// The options of an LMDB storage. The defaults suit nodes of any size.
 public struct LMDBOptions: Sendable {
     /// The address space of a new environment, in bytes. It grows by doubling.
-    public var initialMapSize = 64 << 20
+    package var initialMapSize = 64 << 20
     /// The maximum size of the environment, in bytes. Beyond it, the storage is full (`StorageError.Code.full`). This
     /// limits address space: the file is only as large as its content and the reserve.
-    public var maximumMapSize = 1 << 40
+    package var maximumMapSize = 1 << 40
     /// The disk space allocated ahead, in bytes. Log entries may not use it, so that a full disk still has room for
     /// hard states and purging (rule D4). It is never more than a sixteenth of the file system. Zero disables it.
     public var reserve = 64 << 20
     /// The size of the write-ahead log, in bytes, but at most a 32nd of the disk. With a write-ahead log, a commit
     /// costs one sync instead of two. Zero for none.
-    public var writeAheadLogBytes = 16 << 20
+    package var writeAheadLogBytes = 16 << 20
     /// The maximum number of Raft groups in the environment.
-    public var maximumGroups = 64
+    package var maximumGroups = 64
     /// The maximum number of purged entries that one commit removes. Later commits and the next start remove the rest.
-    public var purgeStep = 1024
+    package var purgeStep = 1024
 
     public init() {}
 

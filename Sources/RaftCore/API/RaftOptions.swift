@@ -39,25 +39,8 @@ public struct RaftOptions: Hashable, Sendable {
 
     /// The largest command that may be proposed here. Entries of other leaders are taken whatever their size (rule N5).
     public var maximumCommandBytes = 4 << 20
-    /// The most bytes that a leader appends without their being committed, and the most bytes of commands that wait on
-    /// another node (rule W9). Beyond them proposals are *overloaded* (rule P8).
-    public var maximumUncommittedBytes = 64 << 20
-    /// The most bytes of entries in one AppendEntries request. A single larger entry is sent nevertheless.
-    public var maximumRequestBytes = 1 << 20
-    /// The most entries in flight to one peer.
-    public var windowEntries = 16_384
-    /// The most bytes of entries in flight to one peer.
-    public var windowBytes = 8 << 20
-    /// The most requests in flight to one peer.
-    public var windowRequests = 256
     /// The most bytes of recent entries in memory.
     public var cacheBytes = 32 << 20
-    /// The most proposals, and the most reads, that wait in the node's inbox. Beyond them they are *overloaded*.
-    public var inboxCalls = 65_536
-    /// The most messages of peers that wait in the node's inbox. Beyond them they are dropped.
-    public var inboxMessages = 16_384
-    /// The most entries that the state machine applies in one step.
-    public var applyBatch = 4096
 
     // MARK: Snapshots
 
@@ -76,8 +59,6 @@ public struct RaftOptions: Hashable, Sendable {
     public var snapshotPinned = 1_000_000
     /// The bytes of a snapshot in one message.
     public var snapshotChunkBytes = 256 << 10
-    /// The most chunks of a snapshot in flight to one peer.
-    public var snapshotWindow = 32
     /// The most bytes of a snapshot that go to one peer in a second; 0 for no limit.
     public var snapshotRate = 0
 
@@ -95,6 +76,28 @@ public struct RaftOptions: Hashable, Sendable {
     public var sessionResults = 1024
     /// The most bytes of results that one session keeps. All sessions together keep at most 64 times as many.
     public var sessionResultBytes = 1 << 20
+
+    // MARK: Internal sizes. Only tests and the simulator change them.
+
+    /// The most bytes that a leader appends without their being committed, and the most bytes of commands that wait on
+    /// another node (rule W9). Beyond them proposals are *overloaded* (rule P8).
+    package var maximumUncommittedBytes = 64 << 20
+    /// The most bytes of entries in one AppendEntries request. A single larger entry is sent nevertheless.
+    package var maximumRequestBytes = 1 << 20
+    /// The most entries in flight to one peer.
+    package var windowEntries = 16_384
+    /// The most bytes of entries in flight to one peer.
+    package var windowBytes = 8 << 20
+    /// The most requests in flight to one peer.
+    package var windowRequests = 256
+    /// The most proposals, and the most reads, that wait in the node's inbox. Beyond them they are *overloaded*.
+    package var inboxCalls = 65_536
+    /// The most messages of peers that wait in the node's inbox. Beyond them they are dropped.
+    package var inboxMessages = 16_384
+    /// The most entries that the state machine applies in one step.
+    package var applyBatch = 4096
+    /// The most chunks of a snapshot in flight to one peer.
+    package var snapshotWindow = 32
 
     #if TestBuild
         /// The one rule that this node breaks on purpose.
@@ -125,22 +128,13 @@ public struct RaftOptions: Hashable, Sendable {
             (heartbeatInterval * 2...hour).contains(diskStall), "diskStall must be between twice the heartbeat and 1h")
         try require((0...100).contains(leaseDrift), "leaseDrift must be between 0 and 100")
         try require((1...(1 << 28)).contains(maximumCommandBytes), "maximumCommandBytes must be between 1 and 2^28")
-        try require(
-            (1...(1 << 31)).contains(maximumUncommittedBytes), "maximumUncommittedBytes must be between 1 and 2^31")
-        try require((1...(1 << 28)).contains(maximumRequestBytes), "maximumRequestBytes must be between 1 and 2^28")
-        try require(
-            [windowEntries, windowBytes, windowRequests].allSatisfy((1...(1 << 31)).contains),
-            "windowEntries, windowBytes and windowRequests must be between 1 and 2^31")
         try require(cacheBytes >= 1 << 16, "cacheBytes must be at least 65536")
-        try require(inboxCalls >= 1 && inboxMessages >= 16, "inboxCalls must be positive, inboxMessages at least 16")
-        try require(applyBatch >= 1, "applyBatch must be positive")
         try require(
             [snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned, snapshotRate].allSatisfy { $0 >= 0 },
             "snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned and snapshotRate must not be negative")
         try require(
-            (1...min(1 << 26, maximumRequestBytes)).contains(snapshotChunkBytes),
-            "snapshotChunkBytes must be between 1 and 2^26, and not above maximumRequestBytes")
-        try require((1...1024).contains(snapshotWindow), "snapshotWindow must be between 1 and 1024")
+            (1...maximumRequestBytes).contains(snapshotChunkBytes),
+            "snapshotChunkBytes must be between 1 and \(maximumRequestBytes)")
         try require(
             snapshotInterval == .zero || snapshotInterval >= .seconds(1), "snapshotInterval must be 0 or at least 1s")
         try require(

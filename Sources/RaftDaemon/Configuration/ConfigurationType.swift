@@ -91,7 +91,7 @@ public struct ConfigurationType: Sendable {
     public static func bytes(in range: ClosedRange<Int>) -> ConfigurationType {
         let bounds = "\(ByteCountText(range.lowerBound)) to \(ByteCountText(range.upperBound))"
         return ConfigurationType(
-            .text, accepted: "a number of bytes from \(bounds), such as 4MiB (units KiB, MiB, GiB)"
+            .text, accepted: "a number of bytes from \(bounds), such as 64KiB (units KiB, MiB, GiB)"
         ) {
             text in
             guard let count = ByteCountText(text) else { return "is not a number of bytes" }

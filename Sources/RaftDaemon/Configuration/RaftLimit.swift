@@ -19,32 +19,8 @@ struct RaftLimit: Sendable {
             name: "maximumCommandBytes", path: \.maximumCommandBytes, isBytes: true, range: 1...1 << 28,
             summary: "The maximum size of a command"),
         RaftLimit(
-            name: "maximumUncommittedBytes", path: \.maximumUncommittedBytes, isBytes: true, range: 1...1 << 31,
-            summary: "The maximum size of all uncommitted entries on a leader; further proposals are refused"),
-        RaftLimit(
-            name: "maximumRequestBytes", path: \.maximumRequestBytes, isBytes: true, range: 1...1 << 28,
-            summary: "The maximum size of the entries in one request to a peer; a larger entry is sent alone"),
-        RaftLimit(
-            name: "windowEntries", path: \.windowEntries, isBytes: false, range: 1...1 << 24,
-            summary: "The maximum number of unacknowledged entries per peer"),
-        RaftLimit(
-            name: "windowBytes", path: \.windowBytes, isBytes: true, range: 1...1 << 31,
-            summary: "The maximum size of all unacknowledged entries per peer"),
-        RaftLimit(
-            name: "windowRequests", path: \.windowRequests, isBytes: false, range: 1...1 << 16,
-            summary: "The maximum number of unacknowledged requests per peer"),
-        RaftLimit(
             name: "cacheBytes", path: \.cacheBytes, isBytes: true, range: 1 << 16...1 << 40,
             summary: "The size of the recent entries that stay in memory"),
-        RaftLimit(
-            name: "inboxCalls", path: \.inboxCalls, isBytes: false, range: 1...1 << 24,
-            summary: "The maximum number of waiting proposals and reads; further ones are refused"),
-        RaftLimit(
-            name: "inboxMessages", path: \.inboxMessages, isBytes: false, range: 16...1 << 24,
-            summary: "The maximum number of waiting messages from peers; further ones are dropped"),
-        RaftLimit(
-            name: "applyBatch", path: \.applyBatch, isBytes: false, range: 1...1 << 20,
-            summary: "The maximum number of entries that the state machine applies in one step"),
         RaftLimit(
             name: "snapshotEntries", path: \.snapshotEntries, isBytes: false, range: 0...1 << 40,
             summary: "The number of entries between two snapshots; 0 disables this trigger"),
@@ -58,11 +34,9 @@ struct RaftLimit: Sendable {
             name: "snapshotPinned", path: \.snapshotPinned, isBytes: false, range: 0...1 << 40,
             summary: "The maximum number of entries that a leader keeps for followers that are catching up"),
         RaftLimit(
-            name: "snapshotChunkBytes", path: \.snapshotChunkBytes, isBytes: true, range: 1...1 << 26,
-            summary: "The size of a snapshot chunk, which is one message; at most raft.maximumRequestBytes"),
-        RaftLimit(
-            name: "snapshotWindow", path: \.snapshotWindow, isBytes: false, range: 1...1024,
-            summary: "The maximum number of unacknowledged snapshot chunks per peer"),
+            name: "snapshotChunkBytes", path: \.snapshotChunkBytes, isBytes: true,
+            range: 1...RaftOptions().maximumRequestBytes,
+            summary: "The size of a snapshot chunk, which is one message"),
         RaftLimit(
             name: "snapshotRate", path: \.snapshotRate, isBytes: true, range: 0...1 << 40,
             summary: "The maximum rate of a snapshot transfer, in bytes per second; 0 for no limit"),

@@ -32,12 +32,13 @@ struct ConfigurationErrorTests {
             Mistake("bootstrap: perhaps", at: "3:12", "bootstrap", "“perhaps”", "true or false"),
             Mistake("bootstrap: \"true\"", at: "3:12", "bootstrap", "“true” is text", "true or false"),
             Mistake("bootstrap:", at: "3:11", "bootstrap", "has no value"),
-            Mistake("raft: { windowEntries: many }", at: "3:24", "raft.windowEntries", "“many” is not a whole number"),
-            Mistake("raft: { windowEntries: 0 }", at: "3:24", "out of range", "from 1 to"),
-            Mistake("raft: { windowEntries: 1e3 }", at: "3:24", "is not a whole number"),
-            Mistake("raft: { windowEntries: 99999999999999999999 }", at: "3:24", "is not a whole number"),
-            Mistake("raft: { windowEntries: [1] }", at: "3:24", "is a list, but must be one value"),
-            Mistake("raft: { windowEntries: { a: 1 } }", at: "3:24", "is a mapping, but must be one value"),
+            Mistake(
+                "raft: { maximumSessions: many }", at: "3:26", "raft.maximumSessions", "“many” is not a whole number"),
+            Mistake("raft: { maximumSessions: 0 }", at: "3:26", "out of range", "from 1 to"),
+            Mistake("raft: { maximumSessions: 1e3 }", at: "3:26", "is not a whole number"),
+            Mistake("raft: { maximumSessions: 99999999999999999999 }", at: "3:26", "is not a whole number"),
+            Mistake("raft: { maximumSessions: [1] }", at: "3:26", "is a list, but must be one value"),
+            Mistake("raft: { maximumSessions: { a: 1 } }", at: "3:26", "is a mapping, but must be one value"),
             Mistake("raft: { heartbeat: 50 }", at: "3:20", "raft.heartbeat", "“50” is not a duration", "such as 50ms"),
             Mistake("raft: { heartbeat: 50 ms }", at: "3:20", "“50 ms” is not a duration"),
             Mistake("raft: { heartbeat: 99999999999999999999h }", at: "3:20", "is not a duration"),
@@ -160,7 +161,7 @@ struct ConfigurationErrorTests {
         "A mistake in the environment",
         arguments: [
             ("RAFTD_RAFT_SNAPSHOT_ENTRYS", "5", "is not a setting; did you mean RAFTD_RAFT_SNAPSHOT_ENTRIES?"),
-            ("RAFTD_RAFT_SNAPSHOT_WINDOW", "0", "raft.snapshotWindow: “0” is out of range"),
+            ("RAFTD_RAFT_MAXIMUM_SESSIONS", "0", "raft.maximumSessions: “0” is out of range"),
             ("RAFTD_RAFT_ELECTION", "x\ny", "raft.election: “x y” is not a range of durations"),
             (
                 "RAFTD_TRANSPORT_UNIX_ALLOW_INSECURE_TCP", "yes",

@@ -32,7 +32,7 @@ struct NodeConfigurationTests {
         #expect(
             configuration.settings.origin("raft.snapshotEntries") == .environment("RAFTD_RAFT_SNAPSHOT_ENTRIES"))
         #expect(configuration.settings.origin("cluster") == .file("node.yaml", line: 1, column: 10))
-        #expect(configuration.settings.origin("raft.windowEntries") == .standard)
+        #expect(configuration.settings.origin("raft.maximumSessions") == .standard)
     }
 
     @Test("A node can be configured without a file")
@@ -48,14 +48,14 @@ struct NodeConfigurationTests {
     @Test("What check prints is a configuration with the same values")
     func reportReadsBack() throws {
         let first = try load(
-            exampleYAML, settings: ["raft.windowBytes=1234567", "node.data=/var/with space/#1", "cluster=true"])
+            exampleYAML, settings: ["raft.cacheBytes=1234567", "node.data=/var/with space/#1", "cluster=true"])
         let second = try load(first.report)
         for key in first.settings.table.keys {
             #expect(first.settings.value(key.name) == second.settings.value(key.name), "\(key.name)")
         }
         #expect(first.report.contains("# default"))
         #expect(first.report.contains("# node.yaml:9:20"))
-        #expect(first.report.contains("--set raft.windowBytes=1234567"))
+        #expect(first.report.contains("--set raft.cacheBytes=1234567"))
     }
 
     @Test(

@@ -20,7 +20,7 @@ struct SizeLimitTests {
     @Test("A member accepts commands above its own limits from the leader, and sends them as leader (N5)")
     func limitsOfOthers() async throws {
         try await withTemporaryDirectory { directory in
-            let low = ["raft.maximumCommandBytes=64KiB", "raft.maximumRequestBytes=256KiB"]
+            let low = ["raft.maximumCommandBytes=64KiB"]
             let first = try await start(1, in: directory)
             let second = try await start(2, in: directory, low)
             let third = try await start(3, in: directory, low)
