@@ -43,10 +43,10 @@ endpoint() { echo "unix:$directory/$1.client.sock"; }
 export RAFTCTL_ENDPOINTS
 RAFTCTL_ENDPOINTS="$(endpoint 1),$(endpoint 2),$(endpoint 3)"
 ctl() { "$binaries/raftctl" --timeout 10s "$@"; }
-# field ID NAME: prints a field of a node's status, or nothing if the node does not respond.
+# field ID NAME: prints a field of a node's status (not of its inner objects), or nothing if the node does not respond.
 field() {
     { "$binaries/raftctl" --endpoint "$(endpoint "$1")" --no-follow --timeout 1s --output json status 2>/dev/null || true; } |
-        tr -d '\n' | sed -E 's/"members":.*//' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p'
+        sed -E ':inner; s/(.)\{[^{}]*\}/\1/; t inner' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p'
 }
 milliseconds() { echo $((($(date +%s%N) - $1) / 1000000)); }
 

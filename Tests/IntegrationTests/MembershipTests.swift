@@ -59,7 +59,7 @@ extension RealProcesses {
             #expect(again.code == 4 && again.complains(of: "the membership has changed"))
             #expect(try await entry() == second)
             let status = try await cluster.raftctl(["status", "--output", "json"])
-            #expect(status.output.contains("\"membership\":{\"index\":"))
+            #expect(status.output.contains("\"membership\":{\"committed\":true,\"index\":"))
             let promoted = try await cluster.raftctl(["member", "promote", "4", "--expect", second])
             #expect(promoted.code == 0, "\(promoted.error)")
             let changed = try await cluster.raftctl(["member", "change", "1", "2", "3"])

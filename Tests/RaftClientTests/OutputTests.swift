@@ -18,43 +18,35 @@ struct OutputTests {
     }
 
     @Test("JSON output escapes all characters that require it")
-    func escapes() {
-        let json = JSON.object([("a\"b", .string("\\ \n\t\u{1} é")), ("n", nil), ("l", .array([1, .bool(true)]))])
-        #expect(json.text == #"{"a\"b":"\\ \n\t\u0001 é","n":null,"l":[1,true]}"#)
-        // Such a character would change the order of the text on a terminal.
-        #expect(JSON.string("\u{202E}").text == #""\u202e""#)
+    func escapes() throws {
+        // U+202E would change the order of the text on a terminal.
+        let json: JSON = ["a\"b": "\\ \n\t\u{1} é/\u{202E}\u{9B}", "n": Int?.none]
+        #expect(try JSON.text(json) == #"{"a\"b":"\\ \n\t\u0001 é/\u202e\u009b","n":null}"#)
     }
 
-    @Test("Bytes that are not UTF-8 are printed in base64")
-    func bytes() {
-        #expect(JSON.object([JSON.bytes("value", [0x61])]).text == #"{"value":"a"}"#)
-        #expect(JSON.object([JSON.bytes("value", [0xFF, 0xFE])]).text == #"{"valueBase64":"//4="}"#)
-        #expect(JSON.base64([]) == "")
-        #expect(JSON.base64(Array("f".utf8)) == "Zg==")
-        #expect(JSON.base64(Array("foobar".utf8)) == "Zm9vYmFy")
+    @Test("Bytes that are not UTF-8 are printed in base64, and a deleted value is null")
+    func bytes() throws {
+        #expect(try JSON.text(JSON(key: [0x61], value: [0xFF, 0xFE])) == #"{"key":"a","valueBase64":"//4="}"#)
+        #expect(try JSON.text(JSON(key: [0xFF], value: nil)) == #"{"keyBase64":"/w==","value":null}"#)
     }
 
     @Test("The JSON object of a status has every documented field, in a fixed order")
-    func status() {
+    func status() throws {
         #expect(
-            JSON.status(Samples.status).text == """
-                {"cluster":"demo","clusterId":"01020304050607081112131415161718","id":1,"role":"leader","term":3,\
-                "leader":1,"commitIndex":10,"appliedIndex":9,"flushedIndex":11,"lastIndex":12,"snapshotIndex":5,\
-                "purgedIndex":4,"pendingProposals":6,"uncommittedBytes":7,"openSessions":3,"leaseMs":140,\
-                "queues":{"inbox":1,"reads":2,"writes":3,"machine":4},"latencies":{\
-                "write":{"count":5,"totalNs":50,"meanNs":10,"lastNs":9,"longestNs":20,"recentNs":9000},\
-                "commit":{"count":6,"totalNs":66,"meanNs":11,"lastNs":11,"longestNs":12,"recentNs":11000},\
-                "apply":{"count":0,"totalNs":0,"meanNs":null,"lastNs":0,"longestNs":0,"recentNs":null},\
-                "read":{"count":7,"totalNs":70,"meanNs":10,"lastNs":8,"longestNs":13,"recentNs":8000}},"diskFull":true,\
-                "halt":{"index":10,"reason":"y"},"failure":"x",\
-                "members":[\
-                {"id":1,"role":"leader","address":"unix:1","matchIndex":11,"state":"self","lastContactMs":0,\
-                "roundTripNs":null,"inflightEntries":null,"snapshot":null},\
-                {"id":2,"role":"follower","address":"unix:2","matchIndex":8,"state":"probe","lastContactMs":null,\
-                "roundTripNs":250000,"inflightEntries":2,\
-                "snapshot":{"index":5,"bytes":1000,"acknowledgedBytes":400}}],\
-                "membership":{"index":9,"term":2,"committed":true,"machineVersion":2},"unreachableMembers":[],\
-                "outdatedMembers":[]}
+            try JSON.text(JSON.status(Samples.status)) == """
+                {"appliedIndex":9,"cluster":"demo","clusterId":"01020304050607081112131415161718","commitIndex":10,\
+                "diskFull":true,"failure":"x","flushedIndex":11,"halt":{"index":10,"reason":"y"},"id":1,\
+                "lastIndex":12,"latencies":{"apply":{"count":0,"lastNs":0,"longestNs":0,"meanNs":null,"recentNs":null,\
+                "totalNs":0},"commit":{"count":6,"lastNs":11,"longestNs":12,"meanNs":11,"recentNs":11000,\
+                "totalNs":66},"read":{"count":7,"lastNs":8,"longestNs":13,"meanNs":10,"recentNs":8000,"totalNs":70},\
+                "write":{"count":5,"lastNs":9,"longestNs":20,"meanNs":10,"recentNs":9000,"totalNs":50}},"leader":1,\
+                "leaseMs":140,"members":[{"address":"unix:1","id":1,"inflightEntries":null,"lastContactMs":0,\
+                "matchIndex":11,"role":"leader","roundTripNs":null,"snapshot":null,"state":"self"},\
+                {"address":"unix:2","id":2,"inflightEntries":2,"lastContactMs":null,"matchIndex":8,"role":"follower",\
+                "roundTripNs":250000,"snapshot":{"acknowledgedBytes":400,"bytes":1000,"index":5},"state":"probe"}],\
+                "membership":{"committed":true,"index":9,"machineVersion":2,"term":2},"openSessions":3,\
+                "outdatedMembers":[],"pendingProposals":6,"purgedIndex":4,"queues":{"inbox":1,"machine":4,"reads":2,\
+                "writes":3},"role":"leader","snapshotIndex":5,"term":3,"uncommittedBytes":7,"unreachableMembers":[]}
                 """)
     }
 
@@ -145,7 +137,6 @@ struct OutputTests {
         ])
     func terminal(_ bytes: [UInt8], _ expected: String) {
         #expect(String(decoding: TerminalText.escapingControls(bytes), as: UTF8.self) == expected)
-        #expect(!JSON.string(String(decoding: bytes, as: UTF8.self)).text.unicodeScalars.contains("\u{9B}"))
     }
 
     @Test("A duration may have a fraction", arguments: [("1.5s", "1500ms"), ("0.25h", "15m"), ("0.001us", "1ns")])

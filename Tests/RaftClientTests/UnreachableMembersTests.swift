@@ -33,6 +33,7 @@ struct UnreachableMembersTests {
         #expect(
             report.table.contains(
                 "the cluster uses version 2 of the state machine until these nodes are upgraded and connected: 1, 2\n"))
-        #expect(JSON.status(status).text.hasSuffix(#""unreachableMembers":[2],"outdatedMembers":[1,2]}"#))
+        let json = try JSON.text(JSON.status(status))
+        #expect(json.contains(#""unreachableMembers":[2]"#) && json.contains(#""outdatedMembers":[1,2]"#))
     }
 }

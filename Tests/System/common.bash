@@ -166,10 +166,10 @@ ask() {
     shift
     "$binaries/raftctl" --endpoint "$(endpoint "$id")" --no-follow --timeout "${patience:-60s}" "$@"
 }
-# field ID NAME: prints a field of a node's status. Fails if the node does not respond.
+# field ID NAME: prints a field of a node's status (not of its inner objects). Fails if the node does not respond.
 field() {
     patience=2s ask "$1" --output json status 2>/dev/null |
-        tr -d '\n' | sed -E 's/"members":.*//' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p' | grep .
+        sed -E ':inner; s/(.)\{[^{}]*\}/\1/; t inner' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p' | grep .
 }
 leads() { [ "$(field "$1" role)" = leader ]; }
 does_not_lead() { local role; role=$(field "$1" role) && [ "$role" != leader ]; }

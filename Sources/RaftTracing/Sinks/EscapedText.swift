@@ -12,12 +12,10 @@ package enum EscapedText {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Returns the text as a JSON string, with its quotes.
-    package static func json(_ text: String) -> String {
-        var bytes = [UInt8(ascii: "\"")]
-        append(text, .json, to: &bytes)
-        bytes.append(UInt8(ascii: "\""))
-        return String(decoding: bytes, as: UTF8.self)
+    /// Returns one line of JSON in which the unsafe characters that JSON allows in strings are escaped too.
+    package static func safe(json text: String) -> String {
+        if text.utf8.allSatisfy({ $0 < 0x7F }) { return text }
+        return text.unicodeScalars.lazy.map { isUnsafe($0) ? code(of: $0, .json) : String($0) }.joined()
     }
 
     /// Appends the escaped text to `bytes`.

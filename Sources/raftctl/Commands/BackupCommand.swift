@@ -47,7 +47,11 @@ struct BackupCommand: AsyncParsableCommand {
         }
         let (header, size) = verify ? try read() : try await write()
         let report = BackupReport(header: header, fileBytes: size)
-        if isStream { StandardOutput.writeError(report.line(global.output)) } else { try report.show(global.output) }
+        if isStream {
+            StandardOutput.writeError(try report.line(global.output))
+        } else {
+            try report.show(global.output)
+        }
     }
 
     private func read() throws -> (BackupHeader, UInt64) {
@@ -127,27 +131,25 @@ struct BackupReport {
         return String(repeating: "0", count: 8 - digits.count) + digits
     }
 
-    func show(_ format: OutputFormat, _ more: [(String, JSON)] = [], text: String = "") throws(Failure) {
+    func show(_ format: OutputFormat, _ more: JSON = [:], text: String = "") throws(Failure) {
         try StandardOutput.write(line(format, more, text: text))
     }
 
-    func line(_ format: OutputFormat, _ more: [(String, JSON)] = [], text: String = "") -> String {
+    func line(_ format: OutputFormat, _ more: JSON = [:], text: String = "") throws(Failure) -> String {
         let snapshot = header.snapshot
         switch format {
         case .text:
             return "\(fileBytes) bytes, through entry \(snapshot.last), checksum \(checksum), of cluster "
                 + "\(snapshot.cluster)\(text)\n"
         case .json:
-            let members = snapshot.configuration.membership.members.map { JSON.number($0.member.id.rawValue) }
-            let object: [(String, JSON)] = [
-                ("bytes", .number(fileBytes)), ("index", .number(snapshot.last.index.rawValue)),
-                ("term", .number(snapshot.last.term.rawValue)), ("checksum", .string(checksum)),
-                ("stateBytes", .number(snapshot.size)), ("cluster", .string("\(snapshot.cluster)")),
-                ("clusterName", .string(header.clusterName)), ("machine", .string(header.machine)),
-                ("node", .number(header.node.rawValue)), ("takenMs", .number(header.taken)),
-                ("members", .array(members)),
+            var object: JSON = [
+                "bytes": fileBytes, "index": snapshot.last.index.rawValue, "term": snapshot.last.term.rawValue,
+                "checksum": checksum, "stateBytes": snapshot.size, "cluster": "\(snapshot.cluster)",
+                "clusterName": header.clusterName, "machine": header.machine, "node": header.node.rawValue,
+                "takenMs": header.taken, "members": snapshot.configuration.membership.members.map(\.member.id.rawValue),
             ]
-            return JSON.object(object + more).text + "\n"
+            object.members.merge(more.members) { $1 }
+            return try JSON.text(object) + "\n"
         }
     }
 }

@@ -55,7 +55,7 @@ struct BootstrapCommand: AsyncParsableCommand {
         await client.close()
         switch global.output {
         case .text: try StandardOutput.write("\(cluster)\n")
-        case .json: try StandardOutput.write(JSON.object([("cluster", .string("\(cluster)"))]).text + "\n")
+        case .json: try StandardOutput.write(json: ["cluster": "\(cluster)"])
         }
     }
 }

@@ -28,8 +28,7 @@ struct GetCommand: AsyncParsableCommand {
         guard let value else { throw Failure(.keyNotFound, "key not found: \(key)") }
         switch global.output {
         case .text: try StandardOutput.write(value + (StandardOutput.isTerminal ? [UInt8(ascii: "\n")] : []))
-        case .json:
-            try StandardOutput.write(JSON.object([("key", .string(key)), JSON.bytes("value", value)]).text + "\n")
+        case .json: try StandardOutput.write(json: JSON(key: Array(key.utf8), value: value))
         }
     }
 }

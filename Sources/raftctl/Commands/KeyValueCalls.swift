@@ -94,7 +94,7 @@ extension GlobalOptions {
     func show(_ index: LogIndex?) throws(Failure) {
         switch output {
         case .text: try StandardOutput.write(index.map { "\($0)\n" } ?? "")
-        case .json: try StandardOutput.write(JSON.object([("index", .number(index?.rawValue))]).text + "\n")
+        case .json: try StandardOutput.write(json: ["index": index?.rawValue])
         }
     }
 }

@@ -39,7 +39,7 @@ struct ListCommand: AsyncParsableCommand {
                 bytes += escaped(entry.key) + [UInt8(ascii: "\t")] + escaped(entry.value) + [UInt8(ascii: "\n")]
             case .json:
                 if !isFirst || position > 0 { bytes.append(UInt8(ascii: ",")) }
-                bytes += Array(JSON.object([JSON.bytes("key", entry.key), JSON.bytes("value", entry.value)]).text.utf8)
+                bytes += try JSON.text(JSON(key: entry.key, value: entry.value)).utf8
             }
         }
         try StandardOutput.write(bytes)

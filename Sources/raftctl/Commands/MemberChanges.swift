@@ -21,13 +21,13 @@ enum MemberChange {
         switch global.output {
         case .text: try StandardOutput.write(table(membership))
         case .json:
-            let members = membership.members.map { record in
-                JSON.object([
-                    ("id", .number(record.member.id.rawValue)), ("role", .string(role(record, membership))),
-                    ("address", .string(record.addresses.first ?? "")),
-                ])
+            let members = membership.members.map { record -> JSON in
+                [
+                    "id": record.member.id.rawValue, "role": role(record, membership),
+                    "address": record.addresses.first ?? "",
+                ]
             }
-            try StandardOutput.write(JSON.object([("members", .array(members))]).text + "\n")
+            try StandardOutput.write(json: ["members": members])
         }
     }
 
@@ -204,7 +204,7 @@ struct TransferLeaderCommand: AsyncParsableCommand {
         await client.close()
         switch global.output {
         case .text: try StandardOutput.write("\(leader)\n")
-        case .json: try StandardOutput.write(JSON.object([("leader", .number(leader.rawValue))]).text + "\n")
+        case .json: try StandardOutput.write(json: ["leader": leader.rawValue])
         }
     }
 }
@@ -228,7 +228,7 @@ struct RaiseVersionCommand: AsyncParsableCommand {
         await client.close()
         switch global.output {
         case .text: try StandardOutput.write("\(version)\n")
-        case .json: try StandardOutput.write(JSON.object([("version", .number(UInt64(version)))]).text + "\n")
+        case .json: try StandardOutput.write(json: ["version": version])
         }
     }
 }

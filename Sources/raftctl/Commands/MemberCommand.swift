@@ -39,8 +39,7 @@ struct MemberListCommand: AsyncParsableCommand {
         switch global.output {
         case .text: try StandardOutput.write(Self.table(status))
         case .json:
-            try StandardOutput.write(
-                JSON.object([("members", .members(status)), ("membership", .membership(status))]).text + "\n")
+            try StandardOutput.write(json: ["members": JSON.members(status), "membership": JSON.membership(status)])
         }
     }
 

@@ -17,9 +17,7 @@ struct MetricsCommand: AsyncParsableCommand {
         await client.close()
         switch global.output {
         case .text: try StandardOutput.write(text)
-        case .json:
-            let object = JSON.object([("format", "prometheus-0.0.4"), ("text", .string(text))])
-            try StandardOutput.write(object.text + "\n")
+        case .json: try StandardOutput.write(json: ["format": "prometheus-0.0.4", "text": text])
         }
     }
 }

@@ -68,10 +68,7 @@ struct RestoreCommand: AsyncParsableCommand {
         let (before, index) = restored
         try BackupReport(header: reader.header, fileBytes: reader.fileBytes).show(
             global.output,
-            [
-                ("restoredAt", .number(index?.rawValue)), ("keys", .number(UInt64(machine.count))),
-                ("keysBefore", .number(before)),
-            ],
+            ["restoredAt": index?.rawValue, "keys": machine.count, "keysBefore": before],
             text: ": its \(machine.count) keys replaced \(before) keys"
                 + (index.map { ", at entry \($0)" } ?? ""))
     }

@@ -45,11 +45,9 @@ private func takeSnapshot(_ global: GlobalOptions, compacting: Bool) async throw
             "snapshot at entry \(snapshot.last), \(snapshot.size) bytes, checksum \(checksum); "
                 + "the log begins after entry \(purged)\n")
     case .json:
-        let object = JSON.object([
-            ("index", .number(snapshot.last.index.rawValue)), ("term", .number(snapshot.last.term.rawValue)),
-            ("bytes", .number(snapshot.size)), ("checksum", .string(checksum)),
-            ("purgedIndex", .number(purged.rawValue)),
+        try StandardOutput.write(json: [
+            "index": snapshot.last.index.rawValue, "term": snapshot.last.term.rawValue, "bytes": snapshot.size,
+            "checksum": checksum, "purgedIndex": purged.rawValue,
         ])
-        try StandardOutput.write(object.text + "\n")
     }
 }

@@ -45,7 +45,7 @@ struct StatusCommand: AsyncParsableCommand {
         case .json:
             let isOne = global.noFollow || report.rows.count == 1
             if let status = isOne ? first : report.leader ?? first {
-                try StandardOutput.write(JSON.status(status).text + "\n")
+                try StandardOutput.write(json: .status(status))
             }
         }
         guard first == nil, !watch else { return }

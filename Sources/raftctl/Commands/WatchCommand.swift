@@ -68,13 +68,7 @@ struct WatchCommand: AsyncParsableCommand {
                 bytes += escaped(change.key)
                 if let value = change.value { bytes += [UInt8(ascii: "\t")] + escaped(value) }
             case .json:
-                var members = [JSON.bytes("key", change.key)]
-                if let value = change.value {
-                    members.append(JSON.bytes("value", value))
-                } else {
-                    members.append(("value", JSON.null))
-                }
-                bytes += Array(JSON.object(members).text.utf8)
+                bytes += try JSON.text(JSON(key: change.key, value: change.value)).utf8
             }
             bytes.append(UInt8(ascii: "\n"))
         }

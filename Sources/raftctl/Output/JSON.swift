@@ -1,73 +1,50 @@
+import FoundationEssentials
 import RaftTracing
 
-/// A JSON value. Keeps the order of its members, so that equal results have equal text.
-enum JSON: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, ExpressibleByNilLiteral {
-    case null
-    case bool(Bool)
-    case number(UInt64)
-    case string(String)
-    case array([JSON])
-    case object([(String, JSON)])
+/// A JSON object. A member that is nil is written as `null`, so that each result of a command has the same members.
+struct JSON: Encodable, ExpressibleByDictionaryLiteral {
+    private struct Member: Encodable {
+        let value: any Encodable
 
-    init(stringLiteral value: String) { self = .string(value) }
-    init(integerLiteral value: UInt64) { self = .number(value) }
-    init(nilLiteral: ()) { self = .null }
-
-    static func number(_ value: UInt64?) -> JSON { value.map { .number($0) } ?? .null }
-    static func string(_ value: String?) -> JSON { value.map { .string($0) } ?? .null }
-
-    /// Returns a member `name` with the bytes as text, or `nameBase64` if they are not valid UTF-8.
-    static func bytes(_ name: String, _ bytes: [UInt8]) -> (String, JSON) {
-        if let text = String(validating: bytes, as: UTF8.self) { return (name, .string(text)) }
-        return (name + "Base64", .string(base64(bytes)))
-    }
-
-    /// The value as text on one line.
-    var text: String {
-        var text = ""
-        write(to: &text)
-        return text
-    }
-
-    private func write(to text: inout String) {
-        switch self {
-        case .null: text += "null"
-        case .bool(let value): text += value ? "true" : "false"
-        case .number(let value): text += String(value)
-        case .string(let value): text += EscapedText.json(value)
-        case .array(let values):
-            text += "["
-            for (position, value) in values.enumerated() {
-                if position > 0 { text += "," }
-                value.write(to: &text)
-            }
-            text += "]"
-        case .object(let members):
-            text += "{"
-            for (position, member) in members.enumerated() {
-                if position > 0 { text += "," }
-                text += EscapedText.json(member.0)
-                text += ":"
-                member.1.write(to: &text)
-            }
-            text += "}"
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.singleValueContainer()
+            try container.encode(value)
         }
     }
 
-    static func base64(_ bytes: [UInt8]) -> String {
-        let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
-        var result: [UInt8] = []
-        result.reserveCapacity((bytes.count + 2) / 3 * 4)
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let group = bytes[start..<min(start + 3, bytes.count)]
-            var bits = 0
-            for byte in group { bits = bits << 8 | Int(byte) }
-            bits <<= 8 * (3 - group.count)
-            for position in 0..<4 {
-                let digit = alphabet[bits >> (18 - 6 * position) & 0x3F]
-                result.append(position <= group.count ? digit : UInt8(ascii: "="))
+    var members: [String: any Encodable]
+
+    init(dictionaryLiteral members: (String, any Encodable)...) {
+        self.members = Dictionary(uniqueKeysWithValues: members)
+    }
+
+    /// Creates the object of a key and its value. Bytes that are not valid UTF-8 are in `keyBase64` or `valueBase64`.
+    init(key: [UInt8], value: [UInt8]?) {
+        members = value == nil ? ["value": String?.none] : [:]
+        for case (let name, let bytes?) in [("key", key), ("value", value)] {
+            if let text = String(validating: bytes, as: UTF8.self) {
+                members[name] = text
+            } else {
+                members[name + "Base64"] = Data(bytes)
             }
         }
-        return String(decoding: result, as: UTF8.self)
     }
+
+    func encode(to encoder: any Encoder) throws { try members.mapValues(Member.init).encode(to: encoder) }
+
+    /// Returns a value as one line without its end. Members are sorted, so that equal results have equal text.
+    static func text(_ value: some Encodable) throws(Failure) -> String {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        do {
+            return EscapedText.safe(json: String(decoding: try encoder.encode(value), as: UTF8.self))
+        } catch {
+            throw Failure(.failed, "the result cannot be written as JSON: \(error)")
+        }
+    }
+}
+
+extension StandardOutput {
+    /// Writes an object as one line.
+    static func write(json: JSON) throws(Failure) { try write(try JSON.text(json) + "\n") }
 }

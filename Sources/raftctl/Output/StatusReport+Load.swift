@@ -45,30 +45,3 @@ extension StatusReport {
         return "\(tenths / 10)\(fraction)\(unit.name)"
     }
 }
-
-extension JSON {
-    /// Returns the queue lengths of a node.
-    static func queues(_ queues: RaftStatus.Queues) -> JSON {
-        .object([
-            ("inbox", .number(UInt64(clamping: queues.inbox))), ("reads", .number(UInt64(clamping: queues.reads))),
-            ("writes", .number(UInt64(clamping: queues.writes))),
-            ("machine", .number(UInt64(clamping: queues.machine))),
-        ])
-    }
-
-    /// Returns the latencies of a node.
-    static func latencies(_ latencies: RaftStatus.Latencies) -> JSON {
-        func object(_ latency: RaftStatus.Latency) -> JSON {
-            .object([
-                ("count", .number(latency.count)), ("totalNs", .number(latency.total.nanoseconds)),
-                ("meanNs", .number(latency.mean?.nanoseconds)), ("lastNs", .number(latency.last.nanoseconds)),
-                ("longestNs", .number(latency.longest.nanoseconds)),
-                ("recentNs", .number(latency.recent?.nanoseconds)),
-            ])
-        }
-        return .object([
-            ("write", object(latencies.write)), ("commit", object(latencies.commit)),
-            ("apply", object(latencies.apply)), ("read", object(latencies.read)),
-        ])
-    }
-}

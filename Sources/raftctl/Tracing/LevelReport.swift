@@ -10,14 +10,11 @@ struct LevelReport {
         switch format {
         case .text: try StandardOutput.write(text)
         case .json:
-            let objects = nodes.map { node, levels in
-                JSON.object([
-                    ("node", .number(node.rawValue)),
-                    ("compiledIn", .string(levels.compiledIn?.name ?? "none")),
-                    ("modules", .object(levels.modules.map { (Self.name($0), .string($0.level.name)) })),
-                ])
+            let objects = nodes.map { node, levels -> JSON in
+                let modules = Dictionary(levels.modules.map { (Self.name($0), $0.level.name) }) { $1 }
+                return ["node": node.rawValue, "compiledIn": levels.compiledIn?.name ?? "none", "modules": modules]
             }
-            try StandardOutput.write(JSON.array(objects).text + "\n")
+            try StandardOutput.write(try JSON.text(objects) + "\n")
         }
     }
 

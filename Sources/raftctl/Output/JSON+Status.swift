@@ -1,0 +1,88 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+
+extension JSON {
+    /// Returns the object that `status --output json` prints.
+    static func status(_ status: RaftStatus) -> JSON {
+        let (queues, latencies) = (status.queues, status.latencies)
+        return [
+            "cluster": status.clusterName,
+            "clusterId": status.cluster.map { "\($0)" },
+            "id": status.member.id.rawValue,
+            "role": status.role.rawValue,
+            "term": status.term.rawValue,
+            "leader": status.leader?.id.rawValue,
+            "commitIndex": status.commitIndex.rawValue,
+            "appliedIndex": status.appliedIndex.rawValue,
+            "flushedIndex": status.flushedIndex.rawValue,
+            "lastIndex": status.lastIndex.rawValue,
+            "snapshotIndex": status.snapshotIndex.rawValue,
+            "purgedIndex": status.purgedIndex.rawValue,
+            "pendingProposals": status.pendingProposals,
+            "uncommittedBytes": status.uncommittedBytes,
+            "openSessions": status.openSessions,
+            "leaseMs": status.lease?.milliseconds,
+            "queues": [
+                "inbox": queues.inbox, "reads": queues.reads, "writes": queues.writes, "machine": queues.machine,
+            ],
+            "latencies": [
+                "write": latencies.write, "commit": latencies.commit, "apply": latencies.apply, "read": latencies.read,
+            ].mapValues(latency),
+            "diskFull": status.isDiskFull,
+            "halt": status.halt.map { ["index": $0.index.rawValue, "reason": $0.reason] as JSON },
+            "failure": status.failure,
+            "members": members(status),
+            "membership": membership(status),
+            "unreachableMembers": status.unreachableMembers.map(\.rawValue),
+            "outdatedMembers": status.outdatedMembers.map(\.rawValue),
+        ]
+    }
+
+    private static func latency(_ latency: RaftStatus.Latency) -> JSON {
+        [
+            "count": latency.count, "totalNs": latency.total.nanoseconds, "meanNs": latency.mean?.nanoseconds,
+            "lastNs": latency.last.nanoseconds, "longestNs": latency.longest.nanoseconds,
+            "recentNs": latency.recent?.nanoseconds,
+        ]
+    }
+
+    /// Returns the membership's position in the log, or nil if there is none.
+    static func membership(_ status: RaftStatus) -> JSON? {
+        guard !status.membership.isEmpty else { return nil }
+        return [
+            "index": status.membershipID.index.rawValue, "term": status.membershipID.term.rawValue,
+            "committed": status.isMembershipCommitted, "machineVersion": status.membership.machineVersion,
+        ]
+    }
+
+    /// Returns the members that the node knows. Only a leader knows `matchIndex`, `state` and `lastContactMs` of other
+    /// members; elsewhere they are null.
+    static func members(_ status: RaftStatus) -> [JSON] {
+        status.membership.members.map { record in
+            let id = record.member.id
+            let isSelf = id == status.member.id
+            let peer = status.peers.first { $0.id == id }
+            return [
+                "id": id.rawValue,
+                "role": role(of: record, status),
+                "address": record.addresses.first,
+                "matchIndex": (isSelf ? status.flushedIndex : peer?.matchIndex)?.rawValue,
+                "state": (isSelf ? "self" : peer?.state) as String?,
+                "lastContactMs": (isSelf ? Duration.zero : peer?.lastContact)?.milliseconds,
+                "roundTripNs": peer?.roundTrip?.nanoseconds,
+                "inflightEntries": peer?.inflightEntries,
+                "snapshot": (peer?.snapshot).map {
+                    ["index": $0.index.rawValue, "bytes": $0.bytes, "acknowledgedBytes": $0.acknowledgedBytes]
+                },
+            ]
+        }
+    }
+
+    /// Returns the role of a member according to `status`.
+    static func role(of record: Membership.Record, _ status: RaftStatus) -> String {
+        if status.leader?.id == record.member.id { return "leader" }
+        if record.isWitness { return "witness" }
+        return status.membership.isVoter(record.member.id) ? "follower" : "learner"
+    }
+}
