@@ -1,6 +1,6 @@
 #!/bin/bash
 # Measures a cluster of three etcd processes on this host, with its default settings. Prints a line of JSON for each
-# run, for `raft-bench --plot FILE --beside LINES`.
+# run, for scripts/plot-performance.py.
 #
 # usage: scripts/measure-etcd.sh writes|reads CLIENTS...    such as: scripts/measure-etcd.sh writes 1 64 1024 >etcd.json
 #

@@ -22,6 +22,12 @@ if [ "$file_system" = tmpfs ]; then
     exit 1
 fi
 for program in openssl python3; do command -v $program >/dev/null || scripts/install-packages.sh $program >&2; done
+python=python3
+if ! $python -c 'import matplotlib' 2>/dev/null; then
+    # Debian's package is only for Debian's Python.
+    python=/usr/bin/python3
+    $python -c 'import matplotlib' 2>/dev/null || scripts/install-packages.sh python3-matplotlib >&2
+fi
 
 binaries=${BINARIES:-.build/static/release}
 if [ -z "${BINARIES:-}" ]; then
@@ -50,15 +56,20 @@ for workload in writes reads; do
     say "$workload, etcd"
     scripts/measure-etcd.sh $workload 1 4 16 64 256 1024 >"$results/etcd-$workload.json"
     say "$workload, swift-raft"
-    bench --read-ratio "${read_ratio[$workload]}" --runs "$RUNS" --name "swift-raft ${version##* }" \
-        --plot "$results/performance-$workload.svg" --beside "$results/etcd-$workload.json" >"$results/$workload.json"
+    for clients in 1 4 16 64 256 1024; do
+        for _ in $(seq "$RUNS"); do bench --read-ratio "${read_ratio[$workload]}" --clients $clients; done
+    done >"$results/$workload.json"
+    "$python" scripts/plot-performance.py "$results/performance-$workload.svg" \
+        "swift-raft ${version##* }=$results/$workload.json" "$results/etcd-$workload.json"
 done
 
 say "half of the highest load, and the cost of single settings"
 read -r clients rate < <(python3 -c '
-import json, sys
-best = max(map(json.loads, sys.stdin), key=lambda line: line["ops_s"])
-print(best["clients"], int(best["ops_s"] / 2))' <"$results/writes.json")
+import json, statistics, sys
+runs = [json.loads(line) for line in sys.stdin]
+rate, clients = max((statistics.median(run["ops_s"] for run in runs if run["clients"] == count), count)
+                    for count in {run["clients"] for run in runs})
+print(clients, int(rate / 2))' <"$results/writes.json")
 for _ in $(seq "$RUNS"); do
     bench --no-limit --clients "$clients" --rate "$rate" >>"$results/half.json"
     bench --no-limit --clients 64 >>"$results/default.json"

@@ -26,15 +26,14 @@ def table(title, head, rows):
 
 
 def throughput(lines):
-    """Returns the median of the runs. In the results for a drawing, each line is a median already."""
     return median(line["ops_s"] for line in lines)
 
 
 def spread(lines):
     """Returns the median, with the greatest difference of a run from it. U+00A0 is a space at which no line ends."""
     middle = throughput(lines)
-    lowest = min(line.get("lowest_ops_s", line["ops_s"]) for line in lines)
-    highest = max(line.get("highest_ops_s", line["ops_s"]) for line in lines)
+    lowest = min(line["ops_s"] for line in lines)
+    highest = max(line["ops_s"] for line in lines)
     if lowest == highest:
         return f"{middle:,.0f}"
     return f"{middle:,.0f} ±{max(highest - middle, middle - lowest) / middle * 100:.0f}\u00a0%"
@@ -46,13 +45,13 @@ def latency(lines, *keys):
 
 
 for workload in "writes", "reads":
-    etcd = read(f"etcd-{workload}")
+    own, etcd = read(workload), read(f"etcd-{workload}")
     rows = []
-    for line in read(workload):
-        others = [other for other in etcd if other["clients"] == line["clients"]]
+    for clients in sorted({line["clients"] for line in own}):
+        ours, others = ([line for line in lines if line["clients"] == clients] for lines in (own, etcd))
         rows.append([
-            f"{line['clients']:,}", spread([line]), spread(others), f"{line['ops_s'] / throughput(others):.1f}",
-            latency([line]), latency(others), f"{line['ratio'] * 100:.0f} %",
+            f"{clients:,}", spread(ours), spread(others), f"{throughput(ours) / throughput(others):.1f}",
+            latency(ours), latency(others), f"{median(line['ratio'] for line in ours) * 100:.0f} %",
         ])
     table(
         workload.capitalize(),

@@ -99,18 +99,6 @@ struct RaftBench: AsyncParsableCommand {
     var keys: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
-    @Option(help: "Runs the benchmark with 1 to 1024 clients, and draws throughput and latency in this SVG file.")
-    var plot: String?
-    @Option(help: "The name of the measured system in the drawing.")
-    var name = "swift-raft"
-    @Option(
-        help: """
-            Also draws the results in this file, which has lines of JSON like those of --output json. Can be used \
-            three times.
-            """)
-    var beside: [String] = []
-    @Option(help: "The number of runs of each benchmark with --table durable and --plot, which show the median.")
-    var runs = 5
     @Flag(help: "Runs the benchmark without tracing and with each trace sink, and prints a table.")
     var traceTable = false
     @Flag(help: "Measures the time that an event takes in the flight recorder.")
@@ -152,13 +140,10 @@ struct RaftBench: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let modes = [table != nil, traceTable, recorder, scenario != nil, plot != nil]
+        let modes = [table != nil, traceTable, recorder, scenario != nil]
         try require(
-            modes.count { $0 } <= 1, "use only one of --table, --trace-table, --recorder, --scenario and --plot")
+            modes.count { $0 } <= 1, "use only one of --table, --trace-table, --recorder and --scenario")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
-        try require((1...1000).contains(runs), "--runs must be between 1 and 1000")
-        try require(beside.isEmpty || plot != nil, "--beside needs --plot")
-        try require(beside.count < ClientPlot.maximumSeries, "--beside can be used at most three times")
         if recorder {
             print(try RecorderProbe(seconds: duration ?? 1).run().text(output))
             return
@@ -167,13 +152,13 @@ struct RaftBench: AsyncParsableCommand {
         switch table {
         case .standard: return try await StandardTable(duration: duration ?? 3, output: output).run(with: runner)
         case .durable:
-            return try await DurableTable(duration: duration ?? 3, runs: runs, output: output).run(with: runner)
+            return try await DurableTable(duration: duration ?? 3, runs: 5, output: output).run(with: runner)
         case nil: break
         }
         let level = level ?? (scenario == nil ? .inprocess : .processes)
         let storage = storage ?? (scenario == nil ? .memory : .lmdb)
         let transport = transport ?? (level == .inprocess ? .memory : .unix)
-        let seconds: Double = traceTable ? 2 : plot == nil ? 5 : 3
+        let seconds: Double = traceTable ? 2 : 5
         var parameters = BenchParameters(
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
             clients: clients, size: size ?? 16, readRatio: readRatio, duration: duration ?? seconds,
@@ -185,11 +170,6 @@ struct RaftBench: AsyncParsableCommand {
                     scenario, of: parameters, size: size, repetitions: repetitions, keys: keys, entries: entries))
             print(output == .json ? result.json : result.text)
             return
-        }
-        if let plot {
-            let others = try beside.map { try PlotSeries(readingFrom: $0) }
-            let run = PlotRun(base: parameters, runs: runs, name: name, file: plot, others: others, output: output)
-            return try await run.run(with: runner)
         }
         if traceTable {
             try require(
