@@ -106,7 +106,7 @@ let development: [Target] = [
         "raft-bench",
         core + [
             "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
-            "RaftProcesses", arguments, logging, nioCore, nioPosix,
+            "RaftProcesses", arguments, nioCore, nioPosix,
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.

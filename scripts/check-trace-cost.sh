@@ -35,7 +35,7 @@ for batch in $BATCHES; do
     measure without "$batch" --trace-sink stderr --trace-level info
     base=${costs[0]}
     compare "compiled out"
-    measure with "$batch" --trace-sink none --trace-level none
+    measure with "$batch" --trace-sink none
     compare "compiled in, silent"
     measure with "$batch" --trace-sink stderr --trace-level info
     compare "info"

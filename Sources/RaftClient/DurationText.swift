@@ -30,6 +30,11 @@ package struct DurationText: LosslessStringConvertible, Hashable, Sendable {
         nanoseconds = UInt64(whole)
     }
 
+    /// Parses a duration whose unit may be left out, for options of tools.
+    package init?(_ text: String, defaultUnit: String) {
+        self.init(text.last?.isNumber == true ? text + defaultUnit : text)
+    }
+
     /// The duration in the largest unit that needs no fraction.
     package var description: String {
         guard nanoseconds > 0 else { return "0s" }

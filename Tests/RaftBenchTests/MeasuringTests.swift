@@ -27,12 +27,4 @@ struct MeasuringTests {
             LatencyHistogram.summary(of: [LatencyHistogram()])
                 == LatencySummary(count: 0, median: 0, p99: 0, p999: 0, longest: 0))
     }
-
-    @Test("The median of an even number of values is the mean of the two in the middle")
-    func spread() {
-        let odd = Spread([30, 10, 20])
-        #expect(odd.median == 20 && odd.lowest == 10 && odd.highest == 30)
-        #expect(Spread([40, 10, 20, 30]).median == 25)
-        #expect(Spread([7]).median == 7)
-    }
 }

@@ -17,6 +17,18 @@ struct OptionTests {
         #expect(timed.table == .standard && timed.duration == 3)
     }
 
+    @Test(
+        "A duration is a number of seconds, or has a unit",
+        arguments: [("2", 2), ("0.5", 0.5), ("1.5m", 90), ("250ms", 0.25)])
+    func duration(_ text: String, _ seconds: Double) throws {
+        #expect(try RaftBench.parse(["--duration", text]).duration == seconds)
+    }
+
+    @Test("A duration that is not valid or out of range is refused", arguments: ["", "2d", "1e3", "49ms", "25h"])
+    func wrongDuration(_ text: String) {
+        #expect(throws: (any Error).self) { try RaftBench.parse(["--duration", text]) }
+    }
+
     @Test("A rate needs processes")
     func rate() throws {
         try BenchParameters(level: .processes, transport: .unix, rate: 100).validate()

@@ -1,6 +1,8 @@
 import ArgumentParser
 import Glibc
+import RaftClient
 import RaftProcesses
+import RaftTracing
 
 /// The command `raft-bench`, which measures the throughput and latency of a cluster.
 @main
@@ -10,7 +12,8 @@ struct RaftBench: AsyncParsableCommand {
         abstract: "Measures the throughput and latency of a cluster on this host.",
         discussion:
             "Each client sends one operation at a time. Before the measurement there is a warm-up of one fifth of "
-            + "its duration. Exit codes: 0 done, 1 failed, 64 usage.")
+            + "its duration. The files of the nodes are in $TMPDIR, and raftd must be beside this program. "
+            + "Exit codes: 0 done, 1 failed, 64 usage.")
 
     @Option(help: "Where the nodes run: inprocess or processes. Default: inprocess, or processes with --scenario.")
     var level: Level?
@@ -42,7 +45,7 @@ struct RaftBench: AsyncParsableCommand {
             counts from the planned start. By default each client starts the next operation at once.
             """)
     var rate: Double?
-    @Option(help: "The duration of the measurement in seconds.")
+    @Option(help: "The duration of the measurement, such as 500ms, or a number of seconds.", transform: Self.seconds)
     var duration: Double?
     @Option(
         help:
@@ -59,23 +62,12 @@ struct RaftBench: AsyncParsableCommand {
     var queued = false
     @Option(
         help: """
-            The lowest trace level. Default: none, or info with --trace-sink. With --level processes the default is \
-            that of raftd.
-            """)
-    var traceLevel: TraceThreshold?
-    @Option(
-        help: """
-            The destination of events: none, memory, stderr, json, swift-log, journald (only with --level processes), \
-            recorder (the flight recorder), recorder-file (the flight recorder with a file) or raftd (stderr and \
-            recorder).
+            The destination of events: none, stderr (text, which is discarded with --level inprocess) or raftd (stderr \
+            and the flight recorder). Default: none, or raftd with --level processes or --trace-level.
             """)
     var traceSink: TraceSinkKind?
-    @Option(help: "The file for events in text or JSON, with --level inprocess. Default: /dev/null.")
-    var traceOutput: String?
-    @Option(help: "The directory for the nodes' files, which are kept. By default they are temporary.")
-    var data: String?
-    @Option(help: "The directory of raftd. Default: the directory of this program.")
-    var binaries: String?
+    @Option(help: "The lowest level of events that are written as text. Default: info.", transform: Self.threshold)
+    var traceLevel: TraceLevel?
     @Option(help: "The format of the results: text or json.")
     var output = OutputFormat.text
     @Option(
@@ -99,7 +91,7 @@ struct RaftBench: AsyncParsableCommand {
     var keys: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
-    @Flag(help: "Runs the benchmark without tracing and with each trace sink, and prints a table.")
+    @Flag(help: "Compares the benchmark without tracing, and with that of raftd at the levels info and trace.")
     var traceTable = false
     @Flag(help: "Measures the time that an event takes in the flight recorder.")
     var recorder = false
@@ -144,44 +136,49 @@ struct RaftBench: AsyncParsableCommand {
         try require(
             modes.count { $0 } <= 1, "use only one of --table, --trace-table, --recorder and --scenario")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
-        if recorder {
-            print(try RecorderProbe(seconds: duration ?? 1).run().text(output))
-            return
-        }
-        let runner = BenchRunner(data: data, binaries: binaries, measuresLimit: limit)
+        if recorder { return try RecorderProbe(seconds: duration ?? 1).run(output) }
+        let runner = BenchRunner(measuresLimit: limit)
+        let tables = BenchTable(runner: runner, output: output)
         switch table {
-        case .standard: return try await StandardTable(duration: duration ?? 3, output: output).run(with: runner)
-        case .durable:
-            return try await DurableTable(duration: duration ?? 3, runs: 5, output: output).run(with: runner)
+        case .standard: return try await tables.runStandard(duration: duration ?? 3)
+        case .durable: return try await tables.runDurable(duration: duration ?? 3)
         case nil: break
         }
         let level = level ?? (scenario == nil ? .inprocess : .processes)
         let storage = storage ?? (scenario == nil ? .memory : .lmdb)
         let transport = transport ?? (level == .inprocess ? .memory : .unix)
-        let seconds: Double = traceTable ? 2 : 5
-        var parameters = BenchParameters(
+        let sink = traceSink ?? (level == .processes || traceLevel != nil ? .raftd : .none)
+        let parameters = BenchParameters(
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
-            clients: clients, size: size ?? 16, readRatio: readRatio, duration: duration ?? seconds,
+            clients: clients, size: size ?? 16, readRatio: readRatio, duration: duration ?? (traceTable ? 2 : 5),
             operations: operations, rate: rate, batch: batch, isQueued: queued,
-            tracing: TraceParameters(at: level, threshold: traceLevel, sink: traceSink, output: traceOutput))
+            tracing: TraceParameters(sink: sink, level: traceLevel ?? .info))
         if let scenario {
             let result = try await runner.run(
                 Scenario(
                     scenario, of: parameters, size: size, repetitions: repetitions, keys: keys, entries: entries))
-            print(output == .json ? result.json : result.text)
-            return
+            return try output.show(result.text, result.json)
         }
         if traceTable {
             try require(
                 traceLevel == nil && traceSink == nil,
-                "--trace-table measures all levels and sinks: remove --trace-level and --trace-sink")
-            try require(traceOutput == nil || level == .inprocess, "--trace-output needs --level inprocess")
-            parameters.tracing = TraceParameters()
-            try await TraceTable(base: parameters, textOutput: traceOutput, output: output).run(with: runner)
-            return
+                "--trace-table chooses the levels and sinks: remove --trace-level and --trace-sink")
+            return try await tables.runTracing(of: parameters)
         }
-        let row = try await runner.run(parameters)
-        print(output == .json ? row.json : row.text)
+        let result = try await runner.run(parameters)
+        try output.show(result.text, result.json)
+    }
+
+    private static func seconds(_ text: String) throws -> Double {
+        guard let duration = DurationText(text, defaultUnit: "s")?.duration,
+            duration >= .milliseconds(50), duration <= .seconds(86_400)
+        else { throw ValidationError("use a duration from 50ms to 24h") }
+        return duration / .seconds(1)
+    }
+
+    private static func threshold(_ text: String) throws -> TraceLevel {
+        if let level = TraceLevel(text) { return level }
+        throw ValidationError("use one of \(TraceLevel.allCases.map(\.name).joined(separator: ", "))")
     }
 
     private func require(_ holds: Bool, _ message: String) throws(BenchError) {

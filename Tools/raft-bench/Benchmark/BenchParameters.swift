@@ -49,7 +49,6 @@ struct BenchParameters: Hashable, Sendable {
         try require((1...60_000).contains(clients), "--clients must be between 1 and 60000")
         try require((1...1 << 20).contains(size), "--size must be between 1 and 1048576 bytes")
         try require((0...1).contains(readRatio), "--read-ratio must be between 0 and 1")
-        try require(duration >= 0.05 && duration <= 86_400, "--duration must be between 0.05 and 86400 seconds")
         try require(
             level == .inprocess || transport != .memory,
             "--transport memory needs --level inprocess: use unix or tcp instead")
@@ -71,7 +70,6 @@ struct BenchParameters: Hashable, Sendable {
         try require(
             !isQueued || (operations != nil && storage == .memory && transport == .memory),
             "--queued needs --operations, --storage memory and --transport memory")
-        try tracing.validate(level)
     }
 }
 

@@ -7,31 +7,21 @@ struct WorkDirectory: Sendable {
     let path: String
     /// Whether the nodes write to disk.
     let isUsed: Bool
-    private let isTemporary: Bool
 
-    /// Creates a new directory in `base`, or a temporary one if `base` is nil.
-    static func make(
-        within base: String?, isUsed: Bool, isTemporary: Bool? = nil
-    ) throws(BenchError) -> WorkDirectory {
-        let parent = base ?? ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
-        do {
-            try FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
-        } catch {
-            throw BenchError("cannot create \(parent): \(error.localizedDescription)")
-        }
+    /// Creates a new directory in `$TMPDIR`.
+    static func make(isUsed: Bool) throws(BenchError) -> WorkDirectory {
+        let parent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
         var template = Array("\(parent)/raft-bench-XXXXXX".utf8CString)
         guard let name = template.withUnsafeMutableBufferPointer({ $0.baseAddress.flatMap { mkdtemp($0) } }) else {
             throw BenchError("cannot create a directory in \(parent): \(String(cString: strerror(errno)))")
         }
         let path = String(cString: name)
-        let isTemporary = isTemporary ?? (base == nil)
-        if isTemporary { Cleanup.shared.add(directory: path) }
-        return WorkDirectory(path: path, isUsed: isUsed, isTemporary: isTemporary)
+        Cleanup.shared.add(directory: path)
+        return WorkDirectory(path: path, isUsed: isUsed)
     }
 
-    /// Deletes the directory if it is temporary.
+    /// Deletes the directory.
     func remove() {
-        guard isTemporary else { return }
         try? FileManager.default.removeItem(atPath: path)
         Cleanup.shared.remove(directory: path)
     }

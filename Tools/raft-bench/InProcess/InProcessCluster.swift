@@ -13,9 +13,7 @@ struct InProcessCluster: Sendable {
     private let pollInterval: Duration
 
     /// Starts the nodes and forms the cluster.
-    static func start(
-        _ parameters: BenchParameters, tracing: NodeTracing, in directory: WorkDirectory
-    ) async throws -> InProcessCluster {
+    static func start(_ parameters: BenchParameters, in directory: WorkDirectory) async throws -> InProcessCluster {
         let network = MemoryNetwork()
         var addresses: [NodeID: String] = [:]
         for number in 1...parameters.nodes {
@@ -49,7 +47,7 @@ struct InProcessCluster: Sendable {
                     try await Raft.start(
                         CountingMachine(isInline: !parameters.isQueued), as: id, cluster: "bench", storage: storage,
                         transport: parameters.isQueued ? OneThreadEnvironment.wrap(transport) : transport,
-                        options: raftOptions(parameters), tracer: tracing.tracer(of: id.rawValue)))
+                        options: raftOptions(parameters), tracer: parameters.tracing.tracer(of: id.rawValue)))
             }
             try await nodes[0].bootstrap(addresses)
             let cluster = InProcessCluster(

@@ -7,10 +7,9 @@ import RaftProcesses
 /// A benchmark of a cluster of processes. The clients use the leader's client socket.
 struct ProcessLevel: Sendable {
     let parameters: BenchParameters
-    let binaries: String?
 
     func run(in directory: WorkDirectory) async throws -> Measurement {
-        try await ProcessCluster.running(parameters, binaries: binaries, in: directory) {
+        try await ProcessCluster.running(parameters, in: directory) {
             try await measure($0, in: directory)
         }
     }

@@ -61,13 +61,11 @@ struct Scenario: Sendable {
 
     /// The name of the scenario in results.
     var workload: String {
-        let values = "\(BenchResult.grouped(Double(keys))) values of \(BenchResult.grouped(Double(cluster.size))) bytes"
+        let values = "\(Double(keys).grouped) values of \(Double(cluster.size).grouped) bytes"
         return switch kind {
         case .failover: "leader killed, until the next acknowledged write"
-        case .restart: "restart with a snapshot of \(values) and \(BenchResult.grouped(Double(entries))) later entries"
+        case .restart: "restart with a snapshot of \(values) and \(Double(entries).grouped) later entries"
         case .catchUp: "a follower receives a snapshot of \(values), until it is durable"
         }
     }
-
-    var unit: RepeatedResult.Unit { kind == .catchUp ? .megabytesPerSecond : .milliseconds }
 }

@@ -1,0 +1,113 @@
+import RaftTracing
+
+/// A series of benchmarks. Prints each result at once, as a row of a table in Markdown or as JSON.
+struct BenchTable: Sendable {
+    var runner: BenchRunner
+    var output: OutputFormat
+
+    /// Runs the standard benchmarks, for comparisons between releases.
+    func runStandard(duration: Double) async throws {
+        showHead()
+        for clients in [1, 16, 64, 256, 1024, 4096] {
+            try await showRow(BenchParameters(clients: clients, size: 16, duration: duration))
+        }
+        for readRatio in [0.0, 1] {
+            for clients in [1, 16, 64, 256, 1024] {
+                var load = Self.durable(clients: clients, duration: duration)
+                load.readRatio = readRatio
+                try await showRow(load)
+            }
+        }
+    }
+
+    /// Runs loads and recoveries of a cluster as operators run it. Each is the median of several runs.
+    ///
+    /// It takes minutes, and some gigabytes of memory and disk for the last recovery.
+    func runDurable(duration: Double) async throws {
+        let runs = 5
+        var load = Self.durable(clients: 1, duration: duration)
+        load.tracing.sink = .raftd
+        let scenarios = [
+            Scenario(.failover, of: load, repetitions: 10 * runs),
+            Scenario(.restart, of: load, repetitions: runs, keys: 100_000, entries: 1_000_000),
+            Scenario(.catchUp, of: load, repetitions: runs, keys: 16_384),
+        ]
+        showHead()
+        var highest = (writes: 0.0, clients: 1)
+        for readRatio in [0.0, 1] {
+            for clients in [1, 64, 1024] {
+                (load.readRatio, load.clients) = (readRatio, clients)
+                let throughput = try await showRow(load, runs: runs)
+                if readRatio == 0, throughput > highest.writes { highest = (throughput, clients) }
+            }
+        }
+        (load.readRatio, load.clients, load.rate) = (0, highest.clients, max(1, highest.writes / 2))
+        try await showRow(load, runs: runs)
+        if output == .text { print() }
+        for scenario in scenarios {
+            let result = try await runner.run(scenario)
+            try output.show(result.text, result.json)
+        }
+    }
+
+    /// Runs a benchmark without tracing, and then with the tracing of raftd at the levels `info` and `trace`.
+    func runTracing(of base: BenchParameters) async throws {
+        try base.validate()
+        showHead()
+        var load = base
+        for tracing in [TraceParameters(), TraceParameters(sink: .raftd), TraceParameters(sink: .raftd, level: .trace)]
+        {
+            load.tracing = tracing
+            try await showRow(load, runs: 3)
+        }
+    }
+
+    /// Returns the parameters of writes to three processes of raftd on Unix sockets, with storage on disk.
+    private static func durable(clients: Int, duration: Double) -> BenchParameters {
+        BenchParameters(
+            level: .processes, storage: .lmdb, transport: .unix, clients: clients, size: 256, duration: duration)
+    }
+
+    private func showHead() {
+        let columns = [
+            "level", "storage", "transport", "tracing", "bytes", "reads", "clients", "ops/s", "p50 µs", "p99 µs",
+            "p99.9 µs", "errors", "limit/s", "of limit",
+        ]
+        if output == .text { print(Self.markdown(columns) + "\n" + Self.markdown(columns.map { _ in "---" })) }
+    }
+
+    /// Runs a benchmark, prints the run with the median throughput, and returns this throughput.
+    @discardableResult
+    private func showRow(_ parameters: BenchParameters, runs: Int = 1) async throws -> Double {
+        var results: [BenchResult] = []
+        for _ in 0..<runs { results.append(try await runner.run(parameters)) }
+        let result = Self.median(of: results)
+        try output.show(Self.row(result), result.json)
+        return result.measurement.operationsPerSecond
+    }
+
+    /// Returns the run with the median throughput, but with the errors of all runs. There must be at least one run.
+    static func median(of runs: [BenchResult]) -> BenchResult {
+        let sorted = runs.sorted { $0.measurement.operationsPerSecond < $1.measurement.operationsPerSecond }
+        var result = sorted[runs.count / 2]
+        result.measurement.errors = runs.reduce(0) { $0 + $1.measurement.errors }
+        result.measurement.firstError = runs.compactMap(\.measurement.firstError).first
+        return result
+    }
+
+    static func row(_ result: BenchResult) -> String {
+        let (parameters, measurement) = (result.parameters, result.measurement)
+        var cells = [
+            parameters.level.rawValue, parameters.storage.rawValue, parameters.transportName, "\(parameters.tracing)",
+            "\(parameters.size)", parameters.readRatio.percent, "\(parameters.clients)",
+            measurement.operationsPerSecond.grouped + (parameters.rate.map { " of \($0.grouped)" } ?? ""),
+        ]
+        cells += result.latencies.dropLast().map(\.grouped)
+        cells += [
+            "\(measurement.errors)", result.limit?.operationsPerSecond.grouped ?? "", result.ratio?.percent ?? "",
+        ]
+        return markdown(cells)
+    }
+
+    private static func markdown(_ cells: [String]) -> String { "| " + cells.joined(separator: " | ") + " |" }
+}
