@@ -81,7 +81,7 @@ prove: switches
 	@tests=$$(scripts/find-tests.sh names $(LONG_TESTS)) && RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 \
 		scripts/run-tests.sh .build-prove/release ^ProofTests "^(?=IntegrationTests)$$tests" \
 		"^(?=RaftSimulationTests)$$tests" "^(?!(Proof|Integration|RaftSimulation)Tests)$$tests"
-	@$(CHECK) fuzz --seconds 60
+	@$(CHECK) fuzz --duration 60
 	@scripts/check-templates.sh .build-prove/release/raftd $(DEBUG)
 
 switches: deps
@@ -112,7 +112,7 @@ sanitize-thread sanitize-address: sanitize-%: deps
 fuzz: SECONDS := 600
 fuzz: raft-check
 	@$(SWIFT) build $(PROVE) --product raftd
-	@$(CHECK) fuzz --seconds $(SECONDS)
+	@$(CHECK) fuzz --duration $(SECONDS)
 
 # Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
 generate: deps

@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftClient
 
 /// The command `raft-check`.
 @main
@@ -9,4 +10,14 @@ struct RaftCheck: AsyncParsableCommand {
         subcommands: [
             SimulateCommand.self, MutationsCommand.self, ModelCommand.self, HistoryCommand.self, FuzzCommand.self,
         ])
+}
+
+extension DurationText {
+    /// Parses the value of an option. A number without a unit has `defaultUnit`.
+    init(option text: String, defaultUnit: String) throws {
+        guard let duration = DurationText(text, defaultUnit: defaultUnit) else {
+            throw ValidationError("use a duration such as 500ms, 30s or 10m")
+        }
+        self = duration
+    }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Dispatch
+import RaftClient
 import RaftCore
 import RaftProof
 import RaftSimulation
@@ -45,7 +46,9 @@ struct SimulateCommand: ParsableCommand {
         transform: SimulateCommand.parseFaults)
     var faults: Set<Int>?
 
-    @Option(help: ArgumentHelp("End all faults at this simulated time, in milliseconds.", valueName: "ms"))
+    @Option(
+        help: ArgumentHelp("End all faults at this simulated time, such as 2s, or in milliseconds.", valueName: "time"),
+        transform: { try DurationText(option: $0, defaultUnit: "ms").nanoseconds })
     var until: UInt64?
 
     @Option(
@@ -78,7 +81,6 @@ struct SimulateCommand: ParsableCommand {
             throw ValidationError("--replay, --trace, --faults and --until need --seed N")
         }
         guard (1...64).contains(jobs) else { throw ValidationError("--jobs must be between 1 and 64") }
-        guard (until ?? 0) <= 1 << 40 else { throw ValidationError("--until must be at most \(1 << 40)") }
     }
 
     func run() throws {
@@ -92,7 +94,7 @@ struct SimulateCommand: ParsableCommand {
 
     /// Returns whether all properties held and, with `--replay`, whether a second run was the same.
     private func runOne(_ seed: UInt64) -> Bool {
-        let selection = SeedRun.Selection(faults: faults, end: until.map { $0 * 1_000_000 })
+        let selection = SeedRun.Selection(faults: faults, end: until)
         let first = runOnce(seed, selection)
         if replay {
             let isSame = runOnce(seed, selection).fingerprint == first.fingerprint
@@ -222,7 +224,7 @@ struct SimulateCommand: ParsableCommand {
         if let faults = selection.faults {
             command += " --faults " + (faults.isEmpty ? "none" : faults.sorted().map { "\($0)" }.joined(separator: ","))
         }
-        if let end = selection.end { command += " --until \(end / 1_000_000)" }
+        if let end = selection.end { command += " --until \(DurationText(end))" }
         return command
     }
 }

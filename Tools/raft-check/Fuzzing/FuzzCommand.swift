@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftClient
 import RaftProcesses
 
 /// A protocol of raftd that can be attacked.
@@ -31,8 +32,10 @@ struct FuzzCommand: AsyncParsableCommand {
     @Option(name: .customLong("protocol"), help: "Attack only this protocol: peer, client or metrics.")
     var attackedProtocol: FuzzedProtocol?
 
-    @Option(help: ArgumentHelp("The total duration in seconds.", valueName: "n"))
-    var seconds = 60
+    @Option(
+        help: "The total duration, such as 10m, or a number of seconds. Default: 1m.",
+        transform: { try DurationText(option: $0, defaultUnit: "s").duration })
+    var duration = Duration.seconds(60)
 
     @Option(help: ArgumentHelp("The seed of an earlier run, to send the same frames.", valueName: "n"))
     var seed: UInt64?
@@ -41,9 +44,7 @@ struct FuzzCommand: AsyncParsableCommand {
     var binaries: String?
 
     func validate() throws {
-        guard (1...1 << 30).contains(seconds) else {
-            throw ValidationError("--seconds must be between 1 and \(1 << 30)")
-        }
+        guard duration >= .seconds(1) else { throw ValidationError("--duration must be at least 1s") }
     }
 
     func run() async throws {
@@ -52,7 +53,7 @@ struct FuzzCommand: AsyncParsableCommand {
         let program = try ChildProcess.path(of: "raftd", in: binaries)
         try Cleanup.shared.watchSignals()
         for attackedProtocol in protocols {
-            let share = Duration.seconds(seconds) / protocols.count
+            let share = duration / protocols.count
             let cluster = try ProcessCluster(program: program)
             do {
                 try cluster.startForFuzzing()
@@ -66,7 +67,7 @@ struct FuzzCommand: AsyncParsableCommand {
                 cluster.killAll()
                 print("FAILED \(attackedProtocol): \(error)\nthe nodes' logs and data: \(cluster.directory)")
                 print(
-                    "replay: raft-check fuzz --protocol \(attackedProtocol) --seconds \(share.components.seconds) "
+                    "replay: raft-check fuzz --protocol \(attackedProtocol) --duration \(DurationText(share)) "
                         + "--seed \(seed)"
                 )
                 throw ExitCode(1)
