@@ -5,6 +5,7 @@ PREFIX ?= /usr
 DESTDIR ?=
 # Debug builds compile each module as a whole, in one process: a first build then takes about 40 % less processor time.
 # Backtraces need only line numbers. The index that SwiftPM searches for tests need not have the system's modules.
+# The compiler's remark that it does not compile incrementally cannot be turned off.
 QUICK := $(addprefix -Xswiftc ,-whole-module-optimization -num-threads 2 -disable-batch-mode \
 	-no-emit-module-separately-wmo -gline-tables-only -index-ignore-system-modules)
 # Builds in one folder share the modules of other packages if they have the same compiler flags. Other traits or other

@@ -26,10 +26,12 @@ for name in filter(targets.get, graphlib.TopologicalSorter(needs).static_order()
         print(name, catalog)' >"$work/modules"
 
 # usage: convert NAME CATALOG OPTION…    writes "$work/NAME.doccarchive", whose pages can link to all earlier archives
+# A doc comment may leave out the parameters whose names say everything.
 archives=()
 convert() {
     docc convert "${@:2}" --fallback-display-name "$1" --fallback-bundle-identifier "$1" --warnings-as-errors \
-        --enable-experimental-external-link-support "${archives[@]/#/--dependency=}" --output-path "$work/$1.doccarchive"
+        --disable-parameters-and-returns-validation --enable-experimental-external-link-support \
+        "${archives[@]/#/--dependency=}" --output-path "$work/$1.doccarchive"
 }
 while read -r module catalog; do
     echo "-- $module"

@@ -104,6 +104,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     private let serialQueue: any SerialQueue
     private let storage: any LogStorage
     private let group: GroupID
+    /// The options of the node. Only the switches that `make prove` adds read them.
     let options: EngineOptions
     private let gate: ReadGate?
     let gauge: SessionGauge
