@@ -69,6 +69,6 @@ struct SpanTreeTests {
             (span.span, span.parent) = ("\(number + 1)", "\(number)")
             return span
         }
-        #expect(SpanTree(trace: "t", spans: chain).description.utf8.count { $0 == UInt8(ascii: "\n") } == 1 + 20_000)
+        #expect(SpanTree.all(of: chain)[0].description.utf8.count { $0 == UInt8(ascii: "\n") } == 1 + 20_000)
     }
 }
