@@ -1,6 +1,7 @@
 #!/bin/bash
 # Refuses what makes comments, messages and signatures hard to read: doc comments whose first line needs its neighbour,
-# idioms that are not plain English, functions with three or more unlabelled parameters, and lines over 120 columns.
+# idioms that are not plain English, words with two meanings, functions with three or more unlabelled parameters, and
+# lines over 120 columns.
 # Prints each place as FILE:LINE, and exits 1 when there is one. CONTRIBUTING.md says how to write instead.
 #
 # usage: scripts/check-words.sh [PATH…]    files or directories; by default all of the repository's sources and pages
@@ -10,9 +11,32 @@ set -euo pipefail
 find "$@" -name '.build*' -prune -o \( -name '*.swift' -o -name '*.md' -o -name '*.sh' \) -type f -print0 |
 LC_ALL=C sort -z | LC_ALL=C xargs -0 awk '
 function complain(why) { print FILENAME ":" FNR ": " why; failed = 1 }
+# Returns the comment and the string literals of a line of Swift, without interpolations.
+function literals(line,    i, character, isText, depth, outer, result) {
+    for (i = 1; i <= length(line); i++) {
+        character = substr(line, i, 1)
+        if (isText && character == "\\") {
+            if (substr(line, ++i, 1) == "(") { outer[++depth] = 1; isText = 0; result = result " X " } else result = result " "
+        } else if (character == "\"") { isText = !isText; result = result character }
+        else if (isText) result = result character
+        else if (substr(line, i, 2) == "//") return result " " substr(line, i)
+        else if (character == "(") outer[++depth] = 0
+        else if (character == ")" && depth) isText = outer[depth--]
+    }
+    return result
+}
+# Returns the part of the current line that is English and not code, in lower case.
+function prose(    line) {
+    line = $0
+    if (FILENAME ~ /\.md$/ && line ~ /^ *```/) fenced = !fenced
+    if (fenced || swift && texts % 2) { if (line !~ /^ *\/\// && line ~ /[{=]|[a-zA-Z]\(/) line = literals(line) }
+    else if (swift) line = literals(line)
+    gsub(/`[^`]*`|- (Parameter )?[a-z]+:|[A-Z][A-Z]+/, "X", line)
+    return tolower(line)
+}
 # Words that the rule book of another file defines, or that a test compares, are exempt by this mark at the end of a line.
 /check-words: allow/ { next }
-FNR == 1 { comment = inside = texts = generated = 0; swift = FILENAME ~ /\.swift$/; self = FILENAME ~ /check-words\.sh$/ }
+FNR == 1 { comment = inside = texts = fenced = generated = 0; swift = FILENAME ~ /\.swift$/; self = FILENAME ~ /check-words\.sh$/ }
 self { next }
 /BEGIN GENERATED|<!-- generated/ { generated = 1 }
 /END GENERATED|<!-- end generated/ { generated = 0 }
@@ -28,6 +52,16 @@ match(tolower($0), /(^|[^a-z])(whoever|nobody|so many|as what|comes? to nothing|
 }
 match($0, /[^a-z]is no (text|number|name|valid|address|member|voter|frame|command|trace|mark|backup|time|level|key|file)([^a-z]|$)/) {
     complain("\"" substr($0, RSTART + 1, RLENGTH - 2) "\": write \"is not a valid …\"")
+}
+{
+    # The word before "machine" may end the previous line. Keys, paths and the names of modules are not prose.
+    words = (endsInState ? "state " : " ") prose() " "
+    sub(/^state [ \/#"+]*/, " state ", words)
+    endsInState = words ~ /state[ "\\]*$/
+    gsub(/(state|virtual|raftd new|kind in) machine|"machine( keyvalue)?"|[" ]machine:|clients, machine, /, "", words)
+    if (words ~ /[ "(*“]machines?([^-a-z.\/(=]|\.[^a-z])/) complain("\"machine\": write \"state machine\" or \"host\"")
+    if (words ~ /[ "(*“]journals?[^a-z]/ && tolower(FILENAME $0) !~ /journal(d|ctl|[a-z]*tests)|tests\/system/)
+        complain("\"journal\": write \"write-ahead log\", \"log\" or \"journald\"")
 }
 swift { texts += gsub(/"""/, "&") }
 !swift || texts % 2 || /^ *\/\// { next }
