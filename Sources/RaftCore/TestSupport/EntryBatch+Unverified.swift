@@ -1,4 +1,6 @@
-package import RaftMembership
+#if TestBuild
+    package import RaftMembership
+#endif
 
 extension EntryBatch {
     /// Creates a batch like `other` with different, unverified bytes, for tests that damage entries.
