@@ -13,7 +13,7 @@ extension Raft: Replicated {
     ///
     /// - Throws: `RaftError`. Its `outcome` says whether the command was rejected, or may still be applied (rule W1).
     public func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
-        try await propose(command, fence: nil)
+        try await propose(command, requiredTerm: nil)
     }
 
     /// Proposes `command` only if it can be appended in this term. Use it for a decision that is based on a leader's
@@ -23,34 +23,34 @@ extension Raft: Replicated {
     /// - Throws: `RaftError` of code `termChanged` if the node is in another term, or has lost the command with its
     ///   leadership, and `notLeader` if it does not lead. The command is not applied then.
     public func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
-        try await propose(command, fence: term)
+        try await propose(command, requiredTerm: term)
     }
 
-    private func propose(_ command: Machine.Command, fence: Term?) async throws(RaftError) -> Machine.Output {
+    private func propose(_ command: Machine.Command, requiredTerm: Term?) async throws(RaftError) -> Machine.Output {
         let (payload, version) = try encode(command)
         // Most calls have no span, and skip the extra function.
-        guard tracer.hasSpans else { return try await propose(payload, version: version, fence: fence) }
+        guard tracer.hasSpans else { return try await propose(payload, version: version, requiredTerm: requiredTerm) }
         return try await traced(.propose) { trace throws(RaftError) in
-            try await propose(payload, version: version, fence: fence, trace: trace)
+            try await propose(payload, version: version, requiredTerm: requiredTerm, trace: trace)
         }
     }
 
     private func propose(
-        _ payload: [UInt8], version: Int, fence: Term?, trace: TraceContext? = nil
+        _ payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext? = nil
     ) async throws(RaftError) -> Machine.Output {
         do {
             #if DEBUG
                 return try await withCheckedThrowingContinuation {
                     host.mailbox.post(
                         proposal: TaskProposal(
-                            payload: payload, version: version, fence: fence, trace: trace,
+                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
                             continuation: $0))
                 }
             #else
                 return try await withUnsafeThrowingContinuation {
                     host.mailbox.post(
                         proposal: TaskProposal(
-                            payload: payload, version: version, fence: fence, trace: trace,
+                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
                             continuation: $0))
                 }
             #endif
@@ -72,18 +72,18 @@ extension Raft: Replicated {
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
-        try await propose(batch: commands, fence: nil)
+        try await propose(batch: commands, requiredTerm: nil)
     }
 
     /// Proposes several commands only if they can be appended in this term. See ``propose(_:ifTermIs:)``.
     public func propose(
         batch commands: [Machine.Command], ifTermIs term: Term
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
-        try await propose(batch: commands, fence: term)
+        try await propose(batch: commands, requiredTerm: term)
     }
 
     private func propose(
-        batch commands: [Machine.Command], fence: Term?
+        batch commands: [Machine.Command], requiredTerm: Term?
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
         // Uses indices, here and below: iterating over an array of an unknown type allocates memory for each element.
         var payloads: [(payload: [UInt8], version: Int)] = []
@@ -102,7 +102,8 @@ extension Raft: Replicated {
                 for (payload, needed) in payloads {
                     version = max(version, needed)
                     proposals.append(
-                        GroupedProposal(payload: payload, version: version, fence: fence, trace: trace, group: group))
+                        GroupedProposal(
+                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace, group: group))
                 }
                 host.mailbox.post(proposals: proposals)
             }

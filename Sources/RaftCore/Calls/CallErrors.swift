@@ -92,7 +92,7 @@ struct CallErrors {
 
     /// Returns the error for a proposal whose entry is certainly lost, and that this node does not forward (rule W2).
     func error(forLost proposal: Proposal, _ engine: RaftEngine, at now: Instant) -> RaftError {
-        if let term = proposal.fence { return .termChanged(from: term, to: engine.term) }
+        if let term = proposal.requiredTerm { return .termChanged(from: term, to: engine.term) }
         let cause = error(for: engine.isRemoved ? .removed : .notLeader(engine.leader), engine, at: now)
         return RaftError(
             cause.code, "the command was lost with the leadership, and is not applied; \(cause.message)",

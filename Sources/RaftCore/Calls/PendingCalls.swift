@@ -78,7 +78,7 @@ final class PendingCalls {
     private func prepare(_ proposals: inout [Proposal], _ engine: RaftEngine, at now: Instant) {
         let time = clock.time(at: now, in: engine.term, applied: applyQueue.sessions.time)
         proposals.removeAll { proposal in
-            if let term = proposal.fence, term != engine.term {
+            if let term = proposal.requiredTerm, term != engine.term {
                 tally.fail(proposal, .termChanged(from: term, to: engine.term))
                 return true
             }

@@ -10,7 +10,7 @@ package class Proposal: @unchecked Sendable {
     /// The version of the state machine that the command needs (rule C9).
     let version: Int
     /// The only term in which the command may be appended; nil for any term.
-    package let fence: Term?
+    package let requiredTerm: Term?
     /// The request to a client session; nil for a command without one.
     package let session: SessionRequest?
     /// The entry for `session`, once the driver has added the leader's time.
@@ -20,20 +20,20 @@ package class Proposal: @unchecked Sendable {
     /// Whether a remote client proposes the command. Such a client goes to the leader itself, or the daemon relays its
     /// request (rule W11).
     let isRemote: Bool
-    /// Whether the proposal has a fence or a session.
-    var isSpecial: Bool { fence != nil || session != nil }
+    /// Whether the proposal has a required term or a session.
+    var isSpecial: Bool { requiredTerm != nil || session != nil }
     /// The batch that the proposal belongs to; nil for a single command.
     var batch: ProposalGroup? { nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).
     var isForwardable: Bool { !isSpecial && !isRemote }
 
     package init(
-        payload: [UInt8], version: Int = 1, fence: Term? = nil, session: SessionRequest? = nil,
+        payload: [UInt8], version: Int = 1, requiredTerm: Term? = nil, session: SessionRequest? = nil,
         trace: TraceContext? = nil, isRemote: Bool = false
     ) {
         self.payload = payload
         self.version = version
-        self.fence = fence
+        self.requiredTerm = requiredTerm
         self.session = session
         self.trace = trace
         self.isRemote = isRemote
@@ -71,11 +71,11 @@ package final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unch
     private let continuation: Continuation
 
     package init(
-        payload: [UInt8], version: Int, fence: Term?, trace: TraceContext?,
+        payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?,
         continuation: Continuation
     ) {
         self.continuation = continuation
-        super.init(payload: payload, version: version, fence: fence, trace: trace)
+        super.init(payload: payload, version: version, requiredTerm: requiredTerm, trace: trace)
     }
 
     package override func succeed(_ output: Output, at index: LogIndex) { continuation.resume(returning: output) }
@@ -90,11 +90,13 @@ package final class CallbackProposal<Output: Sendable>: TypedProposal<Output>, @
     private let completion: Completion
 
     package init(
-        payload: [UInt8], version: Int = 1, fence: Term? = nil, session: SessionRequest? = nil,
+        payload: [UInt8], version: Int = 1, requiredTerm: Term? = nil, session: SessionRequest? = nil,
         trace: TraceContext? = nil, isRemote: Bool = false, completion: @escaping Completion
     ) {
         self.completion = completion
-        super.init(payload: payload, version: version, fence: fence, session: session, trace: trace, isRemote: isRemote)
+        super.init(
+            payload: payload, version: version, requiredTerm: requiredTerm, session: session, trace: trace,
+            isRemote: isRemote)
     }
 
     // The outputs of a daemon are bytes. Looking up the type of the result would take longer than the rest of the call.
@@ -128,9 +130,9 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
     override var batch: ProposalGroup? { group }
     package private(set) var outcome: Result<Output, RaftError> = .failure(.shuttingDown)
 
-    package init(payload: [UInt8], version: Int, fence: Term?, trace: TraceContext?, group: ProposalGroup) {
+    package init(payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?, group: ProposalGroup) {
         self.group = group
-        super.init(payload: payload, version: version, fence: fence, trace: trace)
+        super.init(payload: payload, version: version, requiredTerm: requiredTerm, trace: trace)
     }
 
     package override func succeed(_ output: Output, at index: LogIndex) {

@@ -58,7 +58,7 @@ struct LostLeadershipTests {
     func rejected() throws {
         let bench = try Self.leader()
         bench.driver.mailbox.post(
-            proposal: CallbackProposal<Int>(payload: [7], fence: 2) { [proposals = bench.proposals] in
+            proposal: CallbackProposal<Int>(payload: [7], requiredTerm: 2) { [proposals = bench.proposals] in
                 proposals.append($0.map(\.output))
             })
         bench.propose(8, mayForward: false)
@@ -115,7 +115,9 @@ struct LostLeadershipTests {
     func behindSnapshot() throws {
         let bench = try Self.leader()
         let group = ProposalGroup(count: 2) {}
-        let batch = [6, 7].map { GroupedProposal<Int>(payload: [$0], version: 1, fence: nil, trace: nil, group: group) }
+        let batch = [6, 7].map {
+            GroupedProposal<Int>(payload: [$0], version: 1, requiredTerm: nil, trace: nil, group: group)
+        }
         bench.driver.mailbox.post(proposals: batch)
         bench.propose(8)
         bench.settle()
