@@ -6,20 +6,18 @@ import Testing
 /// Tests rule M10 with nodes in one process.
 @Suite("Lost data in a cluster within one process", .timeLimit(.minutes(1)))
 struct MemoryAmnesiaTests {
-    typealias Register = MemoryClusterTests.Register
-
     private func start(
         _ id: NodeID, _ storage: MemoryStorage, mark: MemoryMarkStore? = nil, on network: MemoryNetwork
-    ) async throws -> Raft<Register> {
+    ) async throws -> Raft<Log> {
         try await Raft.start(
-            Register(), as: id, storage: .memory(storage).marked(by: mark), transport: .memory("\(id)", on: network))
+            Log(), as: id, storage: .memory(storage).marked(by: mark), transport: .memory("\(id)", on: network))
     }
 
     @Test("An emptied member comes back as a learner with a new incarnation, and votes once promoted (M10)")
     func comesBack() async throws {
         let network = MemoryNetwork()
         let marks = [MemoryMarkStore(), MemoryMarkStore(), MemoryMarkStore()]
-        var nodes: [Raft<Register>] = []
+        var nodes: [Raft<Log>] = []
         for id in 1...3 {
             nodes.append(try await start(NodeID(UInt64(id)), MemoryStorage(), mark: marks[id - 1], on: network))
         }
@@ -59,8 +57,8 @@ struct MemoryAmnesiaTests {
         let network = MemoryNetwork()
         let marks = [MemoryMarkStore(), MemoryMarkStore(), MemoryMarkStore()]
         let members: [NodeID: String] = [1: "memory:1", 2: "memory:2", 3: "memory:3"]
-        func startAll(_ storages: [MemoryStorage]) async throws -> [Raft<Register>] {
-            var nodes: [Raft<Register>] = []
+        func startAll(_ storages: [MemoryStorage]) async throws -> [Raft<Log>] {
+            var nodes: [Raft<Log>] = []
             for id in 1...3 {
                 nodes.append(try await start(NodeID(UInt64(id)), storages[id - 1], mark: marks[id - 1], on: network))
             }
@@ -84,7 +82,7 @@ struct MemoryAmnesiaTests {
     @Test("An empty node is accepted even if its id had a higher incarnation before (M11)")
     func replaced() async throws {
         let network = MemoryNetwork()
-        var nodes: [Raft<Register>] = []
+        var nodes: [Raft<Log>] = []
         for id in 1...3 { nodes.append(try await start(NodeID(UInt64(id)), MemoryStorage(), on: network)) }
         try await nodes[0].bootstrap([1: "memory:1", 2: "memory:2", 3: "memory:3"])
         try await write(7, through: nodes)
@@ -105,7 +103,7 @@ struct MemoryAmnesiaTests {
         for node in nodes { await node.shutdown() }
     }
 
-    private func write(_ value: Int, through nodes: [Raft<Register>]) async throws {
+    private func write(_ value: Int, through nodes: [Raft<Log>]) async throws {
         _ = try await poll("\(value) is written") {
             for node in nodes where (try? await node.propose(value)) != nil { return true }
             return nil
@@ -161,7 +159,7 @@ struct MemoryAmnesiaTests {
     func rolledBack() async throws {
         let network = MemoryNetwork()
         var storages = [MemoryStorage(), MemoryStorage(), MemoryStorage()]
-        var nodes: [Raft<Register>] = []
+        var nodes: [Raft<Log>] = []
         for id in 1...3 as ClosedRange<UInt64> {
             nodes.append(try await start(NodeID(id), storages[Int(id) - 1], on: network))
         }

@@ -9,8 +9,6 @@ import Testing
 /// Tests that messages wait until the node has started. A transport delivers them as soon as it listens.
 @Suite("Messages that arrive before a node has begun")
 struct EarlyMessageTests {
-    typealias Cluster = MembershipCallsTests.Cluster
-
     /// A transport that delivers a message while it is started, and records the messages that are sent.
     private final class EarlyTransport: Transport {
         private let message: Message
@@ -34,10 +32,10 @@ struct EarlyMessageTests {
     private static let other = Member(id: 2, incarnation: 9)
 
     private func start(_ transport: EarlyTransport, on storage: MemoryStorage) async throws -> Raft<
-        MembershipCallsTests.Log
+        Log
     > {
         try await Raft.start(
-            MembershipCallsTests.Log(), as: 1, storage: .memory(storage),
+            Log(), as: 1, storage: .memory(storage),
             transport: TransportProvider { context in
                 // The environment of nodes in one process. There are no other nodes in this network.
                 let (_, environment) = try TransportProvider.memory("1", on: MemoryNetwork()).make(context)
@@ -48,7 +46,7 @@ struct EarlyMessageTests {
     @Test("Early entries are applied after the state machine is restored from the snapshot (S2, C4)")
     func entriesBeforeSnapshot() async throws {
         let storage = MemoryStorage()
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         var options = RaftOptions()
         options.snapshotRetained = 0
         let first = try await cluster.start(1, options, storage: storage)

@@ -8,79 +8,9 @@ import Testing
 /// Tests the public functions that change a running cluster, and the functions that support them.
 @Suite("Membership, leadership and proposals through the public API")
 struct MembershipCallsTests {
-    struct Log: StateMachine, Codable {
-        private(set) var values: [Int] = []
-        var isInline: Bool { true }
-        mutating func apply(_ command: Int) throws -> Int {
-            if command < 0 { throw CommandRefused("negative") }
-            values.append(command)
-            return values.count
-        }
-    }
-
-    /// Nodes in one network, each with its own storage.
-    final class Cluster {
-        let network = MemoryNetwork()
-        private(set) var nodes: [NodeID: Raft<Log>] = [:]
-
-        @discardableResult
-        func start(_ id: NodeID, _ options: RaftOptions = .init(), storage: (any LogStorage)? = nil)
-            async throws -> Raft<Log>
-        {
-            let storage = storage ?? MemoryStorage()
-            let raft = try await Raft.start(
-                Log(), as: id, storage: StorageProvider { _ in storage }, transport: .memory("\(id)", on: network),
-                options: options)
-            nodes[id] = raft
-            return raft
-        }
-
-        func form(_ ids: [NodeID]) async throws {
-            for id in ids { try await start(id) }
-            try await nodes[ids[0]]?.bootstrap(Dictionary(uniqueKeysWithValues: ids.map { ($0, "memory:\($0)") }))
-        }
-
-        func leader() async throws -> Raft<Log> {
-            try await poll("a leader") {
-                for id in nodes.keys.sorted() {
-                    if let node = nodes[id], await node.status().role == .leader { return node }
-                }
-                return nil
-            }
-        }
-
-        /// Changes the membership at the leader, and retries while there is no leader.
-        func change(_ changes: [MembershipChange]) async throws -> LoggedMembership {
-            try await poll("a leader that changes the membership") {
-                do {
-                    return try await leader().change(changes)
-                } catch let error as RaftError where error.code == .notLeader {
-                    return nil
-                }
-            }
-        }
-
-        /// Proposes a command at the leader, and retries while there is no leader.
-        func propose(_ command: Int) async throws -> Int {
-            try await poll("a leader that takes a command") {
-                do {
-                    return try await leader().propose(command)
-                } catch let error as RaftError where error.code == .notLeader {
-                    return nil
-                }
-            }
-        }
-
-        func stop(_ id: NodeID) async { await nodes.removeValue(forKey: id)?.shutdown() }
-
-        func stopAll() async {
-            for id in nodes.keys.sorted() { await nodes.removeValue(forKey: id)?.shutdown() }
-        }
-    }
-
     @Test("A cluster grows from one node to three, gets new members, and shrinks back to one (M3, M4, M6)")
     func growAndShrink() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         try await cluster.form([1])
         for id: NodeID in [2, 3] {
             try await cluster.start(id)
@@ -114,9 +44,8 @@ struct MembershipCallsTests {
 
     @Test("An invalid change, or one for another configuration, changes nothing (M1)")
     func refusals() async throws {
-        let cluster = Cluster()
-        try await cluster.form([1, 2, 3])
-        let leader = try await cluster.leader()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         let before = await leader.status()
         for changes: [MembershipChange] in [[.remove(9)], [.setVoters([])], [.promote(1)]] {
             let error = await #expect(throws: RaftError.self) { try await leader.change(changes) }
@@ -133,9 +62,8 @@ struct MembershipCallsTests {
 
     @Test("Leadership is handed over to the requested node and back, and a leader steps down on request (T1)")
     func transfer() async throws {
-        let cluster = Cluster()
-        try await cluster.form([1, 2, 3])
-        var leader = try await cluster.leader()
+        let cluster = MemoryCluster()
+        var leader = try await cluster.form()
         for _ in 1...4 {
             let own = await leader.status().node
             let target: NodeID = own == 3 ? 1 : 3
@@ -155,9 +83,8 @@ struct MembershipCallsTests {
 
     @Test("Commands of one batch are applied in order, and each has its own outcome")
     func batch() async throws {
-        let cluster = Cluster()
-        try await cluster.form([1])
-        let leader = try await cluster.leader()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form([1])
         let outcomes = try await leader.propose(batch: [5, -1, 6])
         #expect(try outcomes[0].get() == 1 && outcomes[2].get() == 2)
         #expect(throws: RaftError.self) { try outcomes[1].get() }
@@ -168,7 +95,7 @@ struct MembershipCallsTests {
 
     @Test("If a batch exceeds the limit, its last commands are rejected (P8, W1)")
     func overfullBatch() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         var options = RaftOptions()
         options.inboxCalls = 10
         let node = try await cluster.start(1, options)
@@ -186,9 +113,8 @@ struct MembershipCallsTests {
 
     @Test("A proposal for another term is not appended")
     func termFence() async throws {
-        let cluster = Cluster()
-        try await cluster.form([1])
-        let leader = try await cluster.leader()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form([1])
         let term = await leader.status().term
         #expect(try await leader.propose(7, ifTermIs: term) == 1)
         let error = await #expect(throws: RaftError.self) { try await leader.propose(8, ifTermIs: term.next) }
@@ -197,28 +123,6 @@ struct MembershipCallsTests {
         #expect(outcomes.allSatisfy { (try? $0.get()) == nil })
         #expect(try await leader.read { $0.values } == [7])
         await cluster.stopAll()
-    }
-
-    @Test("A wait ends with its condition, its timeout, its node or its task")
-    func waiting() async throws {
-        let cluster = Cluster()
-        let node = try await cluster.start(1)
-        let late = await #expect(throws: RaftError.self) {
-            try await node.wait(for: .role(.leader), atMost: .milliseconds(1))
-        }
-        #expect(late?.code == .timedOut)
-        let cancelled = Task { try await node.wait(for: .role(.leader)) }
-        cancelled.cancel()
-        let cancellation = await #expect(throws: RaftError.self) { try await cancelled.value }
-        #expect(cancellation?.code == .cancelled)
-        try await node.bootstrap([1: "memory:1"])
-        #expect(try await node.waitForLeader() == 1)
-        _ = try await node.propose(1)
-        try await node.wait(for: .applied(3))
-        let ended = Task { try await node.wait(for: .leader(77)) }
-        await cluster.stopAll()
-        let error = await #expect(throws: RaftError.self) { try await ended.value }
-        #expect(error?.code == .stopped)
     }
 
     /// A storage that blocks its thread, as a disk that hangs does.
@@ -246,7 +150,7 @@ struct MembershipCallsTests {
 
     @Test("A leader whose disk hangs is replaced, reports unknown outcomes, and comes back (D5)")
     func hungDisk() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         var options = RaftOptions()
         options.diskStall = .milliseconds(200)
         var disks: [NodeID: HangingStorage] = [:]

@@ -7,79 +7,10 @@ import Testing
 /// Tests the public type with modules in one process.
 @Suite("A cluster within one process")
 struct MemoryClusterTests {
-    struct Register: StateMachine {
-        private(set) var values: [Int] = []
-        var runsInline = true
-
-        var isInline: Bool { runsInline }
-        mutating func apply(_ command: Int) throws -> Int {
-            if command == -1 { throw CommandRefused("negative") }
-            if command == -2 { throw Broken() }
-            values.append(command)
-            return values.count
-        }
-    }
-
-    struct Broken: Error {}
-
-    /// Nodes that can restart, because their storage is kept.
-    final class Cluster {
-        let network = MemoryNetwork()
-        let ids: [NodeID]
-        let inline: Bool
-        private var storages: [NodeID: MemoryStorage] = [:]
-        private(set) var nodes: [NodeID: Raft<Register>] = [:]
-
-        init(size: UInt64 = 3, inline: Bool = true) {
-            ids = (1...size).map { NodeID($0) }
-            self.inline = inline
-            for id in ids { storages[id] = MemoryStorage() }
-        }
-
-        var members: [NodeID: String] { Dictionary(uniqueKeysWithValues: ids.map { ($0, "memory:\($0)") }) }
-
-        func start(_ id: NodeID) async throws {
-            let storage = try #require(storages[id])
-            nodes[id] = try await Raft.start(
-                Register(runsInline: inline), as: id, storage: .memory(storage),
-                transport: .memory("\(id)", on: network))
-        }
-
-        /// Starts all nodes and forms the cluster. Returns the leader.
-        func startAll() async throws -> Raft<Register> {
-            for id in ids { try await start(id) }
-            let first = try #require(nodes[1])
-            try await first.bootstrap(members)
-            return try await leader()
-        }
-
-        /// Returns the promise in the durable hard state of a node.
-        func durablePromise(of id: NodeID) -> UInt64? {
-            (try? storages[id]?.recover(.first))?.hardState?.largestPromise
-        }
-
-        func stop(_ id: NodeID) async {
-            await nodes.removeValue(forKey: id)?.shutdown()
-        }
-
-        func stopAll() async {
-            for id in ids { await stop(id) }
-        }
-
-        func leader() async throws -> Raft<Register> {
-            try await poll("a leader") {
-                for id in ids {
-                    if let node = nodes[id], await node.status().role == .leader { return node }
-                }
-                return nil
-            }
-        }
-    }
-
     @Test("It forms, applies commands in order, and reads are linearizable", arguments: [true, false])
     func lifeOfACluster(inline: Bool) async throws {
-        let cluster = Cluster(inline: inline)
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster(isInline: inline)
+        let leader = try await cluster.form()
         for number in 1...100 { #expect(try await leader.propose(number) == number) }
         #expect(try await leader.read { $0.values } == Array(1...100))
         for id in cluster.ids {
@@ -95,8 +26,8 @@ struct MemoryClusterTests {
 
     @Test("A new leader has every acknowledged command (§5.4)")
     func failOver() async throws {
-        let cluster = Cluster()
-        let old = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let old = try await cluster.form()
         for number in 1...50 { _ = try await old.propose(number) }
         let id = await old.status().node
         await cluster.stop(id)
@@ -112,9 +43,9 @@ struct MemoryClusterTests {
 
     @Test("Bootstrap may be called on several nodes at once, in any order, and repeatedly (M9)")
     func bootstrapEverywhere() async throws {
-        let cluster = Cluster()
-        for id in cluster.ids { try await cluster.start(id) }
-        let members = cluster.members
+        let cluster = MemoryCluster()
+        for id: NodeID in [1, 2, 3] { try await cluster.start(id) }
+        let members = MemoryCluster.addresses(of: [1, 2, 3])
         let identities = try await withThrowingTaskGroup(of: ClusterID.self) { group in
             for id in cluster.ids.reversed() {
                 let node = try #require(cluster.nodes[id])
@@ -133,10 +64,10 @@ struct MemoryClusterTests {
 
     @Test("A cancelled bootstrap call ends, but the cluster is still formed (M9)")
     func cancelledBootstrap() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         try await cluster.start(1)
         let first = try #require(cluster.nodes[1])
-        let members = cluster.members
+        let members = MemoryCluster.addresses(of: [1, 2, 3])
         let call = Task { try await first.bootstrap(members) }
         call.cancel()
         let error = await #expect(throws: RaftError.self) { try await call.value }
@@ -149,8 +80,8 @@ struct MemoryClusterTests {
 
     @Test("A single node elects itself, and after a restart it has a new term and its data (V8, V13, C6)")
     func singleNode() async throws {
-        let cluster = Cluster(size: 1)
-        let node = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let node = try await cluster.form([1])
         for number in 1...10 { _ = try await node.propose(number) }
         let term = await node.status().term
         await cluster.stop(1)
@@ -165,8 +96,8 @@ struct MemoryClusterTests {
         "A refused command is an outcome, and at any other error the state machine halts (C7, C11)",
         arguments: [true, false])
     func refusalsAndFailures(inline: Bool) async throws {
-        let cluster = Cluster(size: 1, inline: inline)
-        let node = try await cluster.startAll()
+        let cluster = MemoryCluster(isInline: inline)
+        let node = try await cluster.form([1])
         let refusal = await #expect(throws: RaftError.self) { try await node.propose(-1) }
         #expect(refusal?.code == .refused && refusal?.outcome == .committed)
         #expect(try await node.propose(7) == 1)
@@ -181,8 +112,8 @@ struct MemoryClusterTests {
 
     @Test("Without a quorum nothing is acknowledged, and a shutdown ends waiting calls as unknown (W1, W2, R3)")
     func noQuorum() async throws {
-        let cluster = Cluster()
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         _ = try await leader.propose(1)
         let own = await leader.status().node
         for id in cluster.ids where id != own { await cluster.stop(id) }
@@ -197,8 +128,8 @@ struct MemoryClusterTests {
 
     @Test("The status can be watched as a stream, which ends with the node (W5)")
     func metrics() async throws {
-        let cluster = Cluster(size: 1)
-        let node = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let node = try await cluster.form([1])
         let changes = node.statusUpdates
         let watch = Task {
             var last: RaftStatus?
@@ -220,7 +151,7 @@ struct MemoryClusterTests {
         var options = RaftOptions()
         options.maximumCommandBytes = 4
         let node = try await Raft.start(
-            Register(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()),
+            Log(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()),
             options: options)
         try await node.bootstrap([1: "memory:1"])
         try await node.waitForLeader()
@@ -236,22 +167,22 @@ struct MemoryClusterTests {
         }
         let storage = StorageProvider.memory(MemoryStorage())
         let node = try await Raft.start(
-            Register(), as: 1, storage: storage, transport: .memory("1", on: MemoryNetwork()))
+            Log(), as: 1, storage: storage, transport: .memory("1", on: MemoryNetwork()))
         try await node.bootstrap([1: "memory:1"])
         await node.shutdown()
         let error = await #expect(throws: StorageError.self) {
             _ = try await Raft.start(Other(), as: 1, storage: storage, transport: .memory("1", on: MemoryNetwork()))
         }
-        #expect(error?.message.contains("'Register', and this node has 'Other'") == true)
+        #expect(error?.message.contains("'Log', and this node has 'Other'") == true)
     }
 
     @Test("A name that is in use cannot be taken, and its owner keeps it")
     func occupiedName() async throws {
-        let cluster = Cluster(size: 1)
-        let node = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let node = try await cluster.form([1])
         await #expect(throws: TransportError.self) {
             _ = try await Raft.start(
-                Register(), as: 2, storage: .memory, transport: .memory("1", on: cluster.network))
+                Log(), as: 2, storage: .memory, transport: .memory("1", on: cluster.network))
         }
         #expect(try await node.propose(1) == 1)
         await cluster.stopAll()
@@ -259,8 +190,8 @@ struct MemoryClusterTests {
 
     @Test("A thousand concurrent proposals each get exactly one answer")
     func manyProposers() async throws {
-        let cluster = Cluster()
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         let answers = try await withThrowingTaskGroup(of: Int.self) { group in
             for number in 0..<1000 { group.addTask { try await leader.propose(number) } }
             return try await group.reduce(into: [Int]()) { $0.append($1) }
@@ -270,17 +201,3 @@ struct MemoryClusterTests {
         await cluster.stopAll()
     }
 }
-
-/// Calls `ask` until it returns a value, for at most half a minute.
-func poll<Value>(_ what: String, _ ask: () async throws -> Value?) async throws -> Value {
-    let clock = ContinuousClock()
-    let deadline = clock.now + .seconds(30)
-    while clock.now < deadline {
-        if let value = try await ask() { return value }
-        // Lets other threads run between two checks. No result depends on the duration.
-        try await Task.sleep(for: .milliseconds(2))
-    }
-    throw Overdue(what: what)
-}
-
-struct Overdue: Error { var what: String }

@@ -8,8 +8,8 @@ import Testing
 struct ReadGuaranteeTests {
     @Test("Every node offers every read guarantee (R7)")
     func everywhere() async throws {
-        let cluster = MemoryClusterTests.Cluster()
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         for number in 1...20 { _ = try await leader.propose(number) }
         for id in cluster.ids {
             let node = try #require(cluster.nodes[id])
@@ -24,13 +24,13 @@ struct ReadGuaranteeTests {
 
     @Test("The leader of three nodes gets a lease, and promises are durable before they are given (R4, R6)")
     func lease() async throws {
-        let cluster = MemoryClusterTests.Cluster()
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         _ = try await leader.propose(1)
         _ = try await leader.wait(for: RaftCondition("a state") { ($0.lease ?? .zero) > .zero }, atMost: .seconds(30))
         #expect(try await leader.read(.lease) { $0.values } == [1])
         for id in cluster.ids {
-            let promised = try #require(cluster.durablePromise(of: id))
+            let promised = try #require(try cluster.storages[id]?.recover(.first).hardState?.largestPromise)
             #expect(promised == EngineOptions().promise)
         }
         await cluster.stopAll()
@@ -38,8 +38,8 @@ struct ReadGuaranteeTests {
 
     @Test("A node without a leader refuses reads with an age limit, and answers those without one (R7)")
     func alone() async throws {
-        let cluster = MemoryClusterTests.Cluster()
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         _ = try await leader.propose(1)
         let id = try #require(cluster.ids.first { cluster.nodes[$0] !== leader })
         let node = try #require(cluster.nodes[id])

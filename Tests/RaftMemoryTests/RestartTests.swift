@@ -6,22 +6,19 @@ import Testing
 /// Tests programs that make the same calls at each start: `start`, `bootstrap` with the first members, `waitForLeader`.
 @Suite("Restarting a program", .timeLimit(.minutes(2)))
 struct RestartTests {
-    typealias Cluster = MembershipCallsTests.Cluster
-
     @Test("A restarted member may call bootstrap as before, even if the members have changed (M9)")
     func changedMembers() async throws {
-        let cluster = Cluster()
-        let (first, second) = (MemoryStorage(), MemoryStorage())
-        let node = try await cluster.start(1, storage: first)
+        let cluster = MemoryCluster()
+        let node = try await cluster.start(1)
         let identity = try await node.bootstrap([1: "memory:1"])
         try await node.wait(for: .role(.leader))
         #expect(try await node.propose(5) == 1)
-        try await cluster.start(2, storage: second)
+        try await cluster.start(2)
         _ = try await cluster.change([.add(2, addresses: ["memory:2"])])
         await cluster.stopAll()
 
-        try await cluster.start(2, storage: second)
-        let again = try await cluster.start(1, storage: first)
+        try await cluster.start(2)
+        let again = try await cluster.start(1)
         #expect(try await again.bootstrap([1: "memory:1"]) == identity)
         try await again.waitForLeader()
         #expect(try await cluster.propose(6) == 2)
@@ -30,11 +27,10 @@ struct RestartTests {
 
     @Test("A removed node that is restarted reports its removal, and waits for a leader end at once (M6)")
     func removed() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         try await cluster.form([1, 2])
-        let (learner, voter) = (MemoryStorage(), MemoryStorage())
-        try await cluster.start(3, storage: learner)
-        try await cluster.start(4, storage: voter)
+        try await cluster.start(3)
+        try await cluster.start(4)
         _ = try await cluster.change([
             .add(3, addresses: ["memory:3"], as: .learner), .add(4, addresses: ["memory:4"]),
         ])
@@ -44,8 +40,8 @@ struct RestartTests {
         await cluster.stop(4)
         _ = try await cluster.change([.remove(3), .remove(4)])
 
-        for (id, storage) in [(3, learner), (4, voter)] as [(NodeID, MemoryStorage)] {
-            let node = try await cluster.start(id, storage: storage)
+        for id: NodeID in [3, 4] {
+            let node = try await cluster.start(id)
             try await node.bootstrap([1: "memory:1", 2: "memory:2", id: "memory:\(id)"])
             try await node.wait(for: .role(.removed), atMost: .seconds(60))
             for condition in [RaftCondition.leader, .leader(1)] {
@@ -61,7 +57,7 @@ struct RestartTests {
 
     @Test("A wait for a leader ends when the node is removed (M6)")
     func removedMeanwhile() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         try await cluster.form([1, 2])
         let node = try #require(cluster.nodes[2])
         try await node.wait(for: .voters([1, 2]))

@@ -16,8 +16,8 @@ struct SessionTests {
 
     @Test("An attempt that is repeated at another leader gets the first output (W4)")
     func otherLeader() async throws {
-        let cluster = MemoryClusterTests.Cluster()
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         let session = try await leader.openSession()
         let call = SessionCall(session: session.id, serial: 1, lowestUnanswered: 1)
         #expect(try await leader.propose(7, as: call) == 1)
@@ -38,8 +38,8 @@ struct SessionTests {
 
     @Test("Only the leader opens a session, and a closed one takes no commands")
     func openAndClose() async throws {
-        let cluster = MemoryClusterTests.Cluster()
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form()
         let other = try #require(cluster.nodes[await leader.status().node == 1 ? 2 : 1])
         #expect(await code { try await other.openSession() } == .notLeader)
         let session = try await leader.openSession()
@@ -54,8 +54,8 @@ struct SessionTests {
 
     @Test("Every attempt at a refused command is refused (C7, W4)")
     func refused() async throws {
-        let cluster = MemoryClusterTests.Cluster(size: 1)
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form([1])
         let session = try await leader.openSession()
         let call = SessionCall(session: session.id, serial: 1, lowestUnanswered: 1)
         #expect(await code { try await leader.propose(-1, as: call) } == .refused)
@@ -68,8 +68,8 @@ struct SessionTests {
 
     @Test("Impossible serials are refused, and nothing is appended (V15)")
     func impossible() async throws {
-        let cluster = MemoryClusterTests.Cluster(size: 1)
-        let leader = try await cluster.startAll()
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form([1])
         let last = await leader.status().lastIndex
         for (serial, lowest) in [(0, 0), (1, 2), (1 << 63, 1), (1, 0)] as [(UInt64, UInt64)] {
             let call = SessionCall(

@@ -52,7 +52,7 @@ struct ShutdownTests {
     func lastEvent() async throws {
         let sink = SlowSink()
         let node = try await Raft.start(
-            MembershipCallsTests.Log(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()),
+            Log(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()),
             tracer: RaftTracer(sink: sink, level: .notice))
         async let shutdown: Void = node.shutdown()
         #expect(await node.waitUntilStopped() == nil)
@@ -64,7 +64,7 @@ struct ShutdownTests {
     func twice() async throws {
         let transport = SlowTransport()
         let node = try await Raft.start(
-            MembershipCallsTests.Log(), as: 1, storage: .memory,
+            Log(), as: 1, storage: .memory,
             transport: TransportProvider { context in
                 let (_, environment) = try TransportProvider.memory("1", on: MemoryNetwork()).make(context)
                 return (transport, environment)

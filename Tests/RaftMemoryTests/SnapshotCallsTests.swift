@@ -6,8 +6,6 @@ import Testing
 /// Tests snapshots of running nodes through the public type.
 @Suite("Snapshots and compaction through the public API")
 struct SnapshotCallsTests {
-    typealias Cluster = MembershipCallsTests.Cluster
-
     private func options(retained: Int = 0) -> RaftOptions {
         var options = RaftOptions()
         options.snapshotEntries = 0
@@ -19,7 +17,7 @@ struct SnapshotCallsTests {
 
     @Test("A snapshot covers the applied entries and keeps a tail of the log, and compacting removes it (S1, S10)")
     func snapshotAndCompact() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         let node = try await cluster.start(1, options(retained: 3))
         let early = await #expect(throws: RaftError.self) { try await node.snapshot() }
         #expect(early?.code == .snapshotFailed)
@@ -43,7 +41,7 @@ struct SnapshotCallsTests {
     @Test("A restarted node has the state of its snapshot and the later entries (S2, S4)", arguments: [0, 5])
     func restart(retained: Int) async throws {
         let storage = MemoryStorage()
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         var node = try await cluster.start(1, options(retained: retained), storage: storage)
         try await node.bootstrap([1: "memory:1"])
         _ = try await node.waitForLeader()
@@ -60,7 +58,7 @@ struct SnapshotCallsTests {
 
     @Test("A follower that lacks compacted entries gets the snapshot in chunks (S2, S5, S6)")
     func followerComesBack() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         let storage = MemoryStorage()
         for id: NodeID in [1, 2] { try await cluster.start(id, options()) }
         try await cluster.start(3, options(), storage: storage)

@@ -9,55 +9,29 @@ import Tracing
 /// Three nodes in one process that send their spans to one exporter.
 @Suite("A request is one trace through all nodes")
 struct SpanTests {
-    typealias Log = MembershipCallsTests.Log
+    private let exporter = MemorySpanExporter()
 
-    private final class Cluster {
-        let exporter = MemorySpanExporter()
-        let recorder: SpanRecorder
-        private let network = MemoryNetwork()
-        private(set) var nodes: [Raft<Log>] = []
-
-        init(oneIn: Int = 0) { recorder = SpanRecorder(exporter: exporter, oneIn: oneIn) }
-
-        func start(_ count: UInt64 = 3) async throws {
-            for id in 1...count { try await startNode(id) }
-            try await nodes[0].bootstrap(
-                Dictionary(uniqueKeysWithValues: (1...count).map { (NodeID($0), "memory:\($0)") }))
+    private func makeCluster(oneIn: Int = 0) -> MemoryCluster {
+        let recorder = SpanRecorder(exporter: exporter, oneIn: oneIn)
+        var options = RaftOptions()
+        options.snapshotRetained = 0
+        return MemoryCluster(options: options) {
+            RaftTracer(sink: MemorySink(), level: .critical, fields: [.node($0.rawValue)], spans: recorder)
         }
+    }
 
-        func startNode(_ id: UInt64) async throws {
-            let tracer = RaftTracer(
-                sink: MemorySink(), level: .critical, fields: [.node(id)], spans: recorder)
-            var options = RaftOptions()
-            options.snapshotRetained = 0
-            nodes.append(
-                try await Raft.start(
-                    Log(), as: NodeID(id), storage: .memory(MemoryStorage()), transport: .memory("\(id)", on: network),
-                    options: options, tracer: tracer))
+    private func spans(of trace: TraceContext) -> [FinishedSpan] {
+        exporter.spans.filter { $0.context.traceID == trace.traceID }
+    }
+
+    /// Returns the spans of a trace when all have arrived.
+    private func spans(of trace: TraceContext, until isComplete: ([FinishedSpan]) -> Bool) async throws
+        -> [FinishedSpan]
+    {
+        try await poll("the spans of \(trace)") {
+            let spans = spans(of: trace)
+            return isComplete(spans) ? spans : nil
         }
-
-        func leader() async throws -> Raft<Log> {
-            try await poll("a leader") {
-                for node in nodes where await node.status().role == .leader { return node }
-                return nil
-            }
-        }
-
-        func spans(of trace: TraceContext) -> [FinishedSpan] {
-            exporter.spans.filter { $0.context.traceID == trace.traceID }
-        }
-
-        /// Returns the spans of a trace when all have arrived.
-        func spans(
-            of trace: TraceContext, until isComplete: @escaping ([FinishedSpan]) -> Bool
-        ) async throws -> [FinishedSpan] {
-            try await poll("the spans of \(trace)") {
-                let spans = spans(of: trace)
-                return isComplete(spans) ? spans : nil
-            }
-        }
-
-        func stop() async { for node in nodes { await node.shutdown() } }
     }
 
     private func node(of span: FinishedSpan) -> UInt64? {
@@ -77,17 +51,16 @@ struct SpanTests {
 
     @Test("The trace of a proposal has the write, the replication, the commit and the state machine of each node")
     func proposal() async throws {
-        let cluster = Cluster()
-        try await cluster.start()
-        let leader = try await cluster.leader()
+        let cluster = makeCluster()
+        let leader = try await cluster.form()
         let id = await leader.status().node.rawValue
         let (trace, context) = try context()
         _ = try await ServiceContext.withValue(context) { try await leader.propose(5) }
-        let spans = try await cluster.spans(of: trace) { spans in
+        let spans = try await self.spans(of: trace) { spans in
             spans.count { $0.name == "raft.apply" } == 3 && spans.count { $0.name == "raft.replicate" } == 2
                 && spans.count { $0.name == "raft.persist" } == 3
         }
-        await cluster.stop()
+        await cluster.stopAll()
         let byID = Dictionary(uniqueKeysWithValues: spans.map { ($0.context.span, $0) })
         let propose = try #require(spans.first { $0.name == "raft.propose" })
         #expect(propose.parent == trace.span && node(of: propose) == id && propose.failure == nil)
@@ -107,39 +80,37 @@ struct SpanTests {
 
     @Test("A request without a trace, or with one that is not sampled, creates no spans")
     func unsampled() async throws {
-        let cluster = Cluster()
-        try await cluster.start()
-        let leader = try await cluster.leader()
+        let cluster = makeCluster()
+        let leader = try await cluster.form()
         let (trace, context) = try context(sampled: false)
         _ = try await ServiceContext.withValue(context) { try await leader.propose(5) }
         _ = try await leader.propose(6)
         _ = try await leader.read { $0.values }
-        await cluster.stop()
-        #expect(cluster.spans(of: trace).isEmpty)
+        await cluster.stopAll()
+        #expect(self.spans(of: trace).isEmpty)
         // Elections have spans.
-        let names = Set(cluster.exporter.spans.map(\.name))
+        let names = Set(exporter.spans.map(\.name))
         #expect(names.isSubset(of: ["raft.election", "raft.vote"]) && names.contains("raft.election"), "\(names)")
-        let election = try #require(cluster.exporter.spans.first { $0.name == "raft.election" && $0.failure == nil })
-        let votes = cluster.spans(of: election.context).filter { $0.name == "raft.vote" }
+        let election = try #require(exporter.spans.first { $0.name == "raft.election" && $0.failure == nil })
+        let votes = self.spans(of: election.context).filter { $0.name == "raft.vote" }
         #expect(!votes.isEmpty && votes.allSatisfy { $0.parent == election.context.span })
     }
 
     @Test("The span of a batch is linked to the traces of its proposals, which have their own spans")
     func batch() async throws {
-        let cluster = Cluster(oneIn: 1)
-        try await cluster.start(1)
-        let leader = try await cluster.leader()
+        let cluster = makeCluster(oneIn: 1)
+        let leader = try await cluster.form([1])
         await withTaskGroup { group in
             for number in 1...64 { group.addTask { _ = try? await leader.propose(number) } }
         }
         _ = try await poll("all ended") {
-            cluster.exporter.spans.count { $0.name == "raft.propose" } == 64 ? true : nil
+            exporter.spans.count { $0.name == "raft.propose" } == 64 ? true : nil
         }
-        await cluster.stop()
-        let proposals = cluster.exporter.spans.filter { $0.name == "raft.propose" }
+        await cluster.stopAll()
+        let proposals = exporter.spans.filter { $0.name == "raft.propose" }
         #expect(Set(proposals.map(\.context.traceID)).count == 64)
         var covered: Set<UInt64> = []
-        for commit in cluster.exporter.spans where commit.name == "raft.commit" {
+        for commit in exporter.spans where commit.name == "raft.commit" {
             if let parent = commit.parent { covered.insert(parent) }
             for link in commit.links { covered.insert(link.span) }
         }
@@ -149,12 +120,11 @@ struct SpanTests {
 
     @Test("The trace of a read has its confirmation by followers, and that of a membership change its entries")
     func readsAndChanges() async throws {
-        let cluster = Cluster()
-        try await cluster.start()
-        let leader = try await cluster.leader()
+        let cluster = makeCluster()
+        let leader = try await cluster.form()
         let (trace, context) = try context()
         _ = try await ServiceContext.withValue(context) { try await leader.read { $0.values } }
-        let spans = try await cluster.spans(of: trace) { $0.contains { $0.name == "raft.answer" } }
+        let spans = try await self.spans(of: trace) { $0.contains { $0.name == "raft.answer" } }
         let read = try #require(spans.first { $0.name == "raft.read" })
         let confirm = try #require(spans.first { $0.name == "raft.confirm" })
         #expect(read.parent == trace.span && confirm.parent == read.context.span)
@@ -165,8 +135,8 @@ struct SpanTests {
         _ = try await ServiceContext.withValue(other) {
             try await leader.change([.demote(try #require(gone))])
         }
-        let changed = try await cluster.spans(of: operation) { $0.contains { $0.name == "raft.change" } }
-        await cluster.stop()
+        let changed = try await self.spans(of: operation) { $0.contains { $0.name == "raft.change" } }
+        await cluster.stopAll()
         let change = try #require(changed.first { $0.name == "raft.change" })
         #expect(change.parent == operation.span && change.failure == nil)
         #expect(changed.contains { $0.name == "raft.commit" && $0.parent == change.context.span })
@@ -174,32 +144,30 @@ struct SpanTests {
 
     @Test("Taking a snapshot is a trace, and so is sending one, which includes its installation")
     func snapshots() async throws {
-        let cluster = Cluster()
-        try await cluster.start(1)
-        let leader = try await cluster.leader()
+        let cluster = makeCluster()
+        let leader = try await cluster.form([1])
         for number in 1...5 { _ = try await leader.propose(number) }
         try await leader.compact()
-        let taken = try #require(cluster.exporter.spans.first { $0.name == "raft.snapshot" })
+        let taken = try #require(exporter.spans.first { $0.name == "raft.snapshot" })
         #expect(taken.parent == nil && taken.failure == nil && node(of: taken) == 1)
-        try await cluster.startNode(2)
+        try await cluster.start(2)
         _ = try await leader.change([.add(2, addresses: ["memory:2"])])
         let sent = try await poll("the snapshot is there, and its sender knows") {
-            cluster.exporter.spans.first { $0.name == "raft.snapshot.send" }
+            exporter.spans.first { $0.name == "raft.snapshot.send" }
         }
-        await cluster.stop()
+        await cluster.stopAll()
         #expect(sent.parent == nil && sent.failure == nil && node(of: sent) == 1)
-        let installed = try #require(cluster.spans(of: sent.context).first { $0.name == "raft.snapshot.install" })
+        let installed = try #require(self.spans(of: sent.context).first { $0.name == "raft.snapshot.install" })
         #expect(installed.parent == sent.context.span && installed.failure == nil && node(of: installed) == 2)
         #expect(sent.fields.contains(TraceField("raft.peer", 2)))
     }
 
     @Test("A node that ends closes all its spans")
     func ending() async throws {
-        let cluster = Cluster()
-        try await cluster.start()
-        let leader = try await cluster.leader()
+        let cluster = makeCluster()
+        let leader = try await cluster.form()
         let (trace, context) = try context()
-        for node in cluster.nodes where node !== leader { await node.shutdown() }
+        for node in cluster.nodes.values where node !== leader { await node.shutdown() }
         let before = await leader.status().lastIndex
         let call = Task { try await ServiceContext.withValue(context) { try await leader.propose(5) } }
         _ = try await poll("it is appended") {
@@ -207,7 +175,7 @@ struct SpanTests {
         }
         await leader.shutdown()
         await #expect(throws: RaftError.self) { try await call.value }
-        let spans = cluster.spans(of: trace)
+        let spans = self.spans(of: trace)
         #expect(spans.contains { $0.name == "raft.commit" && $0.failure != nil }, "\(spans)")
         #expect(spans.contains { $0.name == "raft.propose" && $0.failure != nil }, "\(spans)")
     }

@@ -6,13 +6,10 @@ import Testing
 /// Tests the functions that wait for a state of a node. No test sleeps or depends on the duration of a call.
 @Suite("Waiting for a condition", .timeLimit(.minutes(2)))
 struct WaitingTests {
-    typealias Cluster = MembershipCallsTests.Cluster
-
     @Test("Each condition ends the wait when it holds")
     func conditions() async throws {
-        let cluster = Cluster()
-        try await cluster.form([1])
-        let node = try #require(cluster.nodes[1])
+        let cluster = MemoryCluster()
+        let node = try await cluster.form([1])
         for condition in [RaftCondition.formed, .leader, .leader(1), .role(.leader), .voters([1])] {
             try await node.wait(for: condition)
         }
@@ -34,7 +31,7 @@ struct WaitingTests {
 
     @Test("The error of a wait that timed out has the condition and the last state")
     func timedOut() async throws {
-        let cluster = Cluster()
+        let cluster = MemoryCluster()
         let node = try await cluster.start(1)
         let late = await #expect(throws: RaftError.self) {
             try await node.wait(for: .voters([1, 2]), atMost: .milliseconds(1))
@@ -49,12 +46,15 @@ struct WaitingTests {
         await cluster.stopAll()
     }
 
-    @Test("A wait ends when the node is shut down, and the error says so")
+    @Test("A wait ends with its task, and when the node is shut down, and the error says which")
     func ended() async throws {
-        let cluster = Cluster()
-        try await cluster.form([1])
-        let node = try #require(cluster.nodes[1])
+        let cluster = MemoryCluster()
+        let node = try await cluster.form([1])
         try await node.wait(for: .role(.leader))
+        let cancelled = Task { try await node.wait(for: .leader(77)) }
+        cancelled.cancel()
+        let cancellation = await #expect(throws: RaftError.self) { try await cancelled.value }
+        #expect(cancellation?.code == .cancelled)
         let waiting = Task { try await node.wait(for: .leader(77)) }
         // The node may stop before or after its first state was read.
         await cluster.stopAll()

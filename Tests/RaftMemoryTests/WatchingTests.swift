@@ -6,13 +6,10 @@ import Testing
 /// Tests the event streams of running nodes.
 @Suite("Watching a node through the public API", .timeLimit(.minutes(2)))
 struct WatchingTests {
-    typealias Cluster = MembershipCallsTests.Cluster
-
     @Test("Every node reports the leader and each change, and the streams end with the node")
     func leadership() async throws {
-        let cluster = Cluster()
-        try await cluster.form([1, 2, 3])
-        let old = try await cluster.leader()
+        let cluster = MemoryCluster()
+        let old = try await cluster.form()
         let id = await old.status().node
         let target: NodeID = id == 3 ? 1 : 3
         let follower = try #require(cluster.nodes[target])
