@@ -1,7 +1,8 @@
-import RaftCore
 import RaftMembership
 import RaftMemory
 import Testing
+
+@testable import RaftCore
 
 @Suite("Client sessions within one process (W4)", .timeLimit(.minutes(1)))
 struct SessionTests {

@@ -131,7 +131,8 @@ struct SpanTests {
         #expect(spans.allSatisfy { $0.name != "raft.answer" || $0.parent == confirm.context.span })
 
         let (operation, other) = try self.context()
-        let gone = await leader.status().membership.voters.last { $0 != leader.driver.node }
+        let status = await leader.status()
+        let gone = status.membership.voters.last { $0 != status.node }
         _ = try await ServiceContext.withValue(other) {
             try await leader.change([.demote(try #require(gone))])
         }
