@@ -236,7 +236,7 @@ struct MembershipChangeTests {
         let other = ClusterID(high: 1, low: 1)
         leader.change(TestEngine.added(4), asks: true)
         let refused = leader.receive(Self.answer(leader, other), from: 4)
-        #expect(refused.outcomes == [.failed("node 4 belongs to cluster \(other) already")])
+        #expect(refused.outcomes == [.failed("node 4 already belongs to cluster \(other)")])
         leader.change(TestEngine.added(4), call: 2, asks: true)
         #expect(leader.receive(Self.answer(leader, TestEngine.cluster), from: 4).outcomes.isEmpty)
         #expect(leader.engine.membership.kind(of: 4) == .learner)

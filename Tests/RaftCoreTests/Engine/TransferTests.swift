@@ -125,7 +125,7 @@ struct TransferTests {
         var leader = try TestEngine.leader()
         leader.transfer(givesUp: true)
         let effects = leader.beat([2, 3], times: 10)
-        #expect(effects.outcomes == [.failed("node 2 did not take over in time: this node gives up")])
+        #expect(effects.outcomes == [.failed("node 2 did not take over in time: this node steps down")])
         #expect(leader.engine.role == .follower)
     }
 
