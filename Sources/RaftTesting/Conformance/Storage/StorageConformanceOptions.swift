@@ -30,13 +30,13 @@ public struct StorageConformanceOptions: Sendable {
     /// The number of entries in the largest commit.
     public var mostEntries = 10_000
     /// The number of random histories.
-    package var histories = 3
+    public var histories = 3
     /// The number of commits in each random history.
     package var historyLength = 60
     /// The number of times that a byte in the files is changed.
-    package var damages = 150
+    public var damages = 150
     /// The number of commits that are crashed, and fail, at each of their system calls.
-    package var crashedCommits = 8
+    public var crashedCommits = 8
 
     public init() {}
 }
