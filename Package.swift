@@ -153,7 +153,7 @@ let development: [Target] = [
         "IntegrationTests",
         ["RaftProcesses", "RaftKeyValue", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix", "TestHelpers"],
         exclude: ["Faults"]),
-    tests("ProofTests", ["RaftProof"]),
+    tests("ProofTests", ["RaftProof", "FileStorage", "RaftCrashRecorder"]),
 ]
 
 // MARK: The package

@@ -43,7 +43,7 @@ import ServiceLifecycle
             storage: .lmdb(at: "\(folder)/\(id)"), transport: .unix(listeningOn: address(id)),
             tracer: RaftTracer(sink: StandardErrorSink(), level: .info))
         // A node that lost its data cannot form a cluster: the log says so, and the node keeps running, so that its
-        // cluster takes it in again.
+        // cluster adds it again.
         _ = try? await raft.bootstrap([1: address(1), 2: address(2), 3: address(3)])
         return [NodeService(raft: raft), HTTPServer(port: port) { await answer($0, with: raft) }]
     }

@@ -2,22 +2,17 @@ import FileStorage
 import RaftCore
 import RaftCrashRecorder
 import RaftTesting
-import TestHelpers
 import Testing
 
-/// With much room for purged entries, and with none, so that the file is written anew at each purge.
-@Test(
-    "The storage of the guide passes the conformance suite (D1-D3, L4, L7, L8, L13, S10)",
-    arguments: isProving ? [1 << 20, 0] : [0])
-func conforms(spareBytes: Int) async throws {
+/// The test that the guide shows has all cases, and runs in `make prove`.
+@Test("The storage of the guide passes a few cases of the conformance suite (D1-D3, L4, L7, L8, L13, S10)")
+func conforms() async throws {
     var options = StorageConformanceOptions()
     options.recorder = .systemCalls
-    if !isProving {
-        (options.crashedCommits, options.damages, options.histories) = (1, 20, 1)
-        (options.largestEntry, options.mostEntries) = (1 << 17, 500)
-    }
+    (options.crashedCommits, options.damages, options.histories) = (1, 20, 1)
+    (options.largestEntry, options.mostEntries) = (1 << 17, 500)
     let suite = StorageConformance(options: options) { directory in
-        try StorageProvider.file(at: directory, spareBytes: spareBytes)
+        try StorageProvider.file(at: directory, spareBytes: 0)
             .open(StorageContext(node: 1, clusterName: "test"))
     }
     try await suite.check().requireConformance()

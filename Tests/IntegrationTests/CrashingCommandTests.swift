@@ -36,7 +36,7 @@ extension RealProcesses {
                 return halts
             }
             #expect(Set(halts.map(\.index)).count == 1, "\(halts)")
-            #expect(halts.allSatisfy { $0.reason.contains("ended 3 times") }, "\(halts)")
+            #expect(halts.allSatisfy { $0.reason.contains("crashed 3 times") }, "\(halts)")
             try await waitUntil("every node has reported the crashes and the halt") {
                 cluster.ids.map(cluster.log).allSatisfy {
                     $0.contains("raft.machine.crashed") && $0.contains("raft.machine.halted")

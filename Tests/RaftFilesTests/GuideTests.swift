@@ -7,7 +7,7 @@ struct GuideTests {
         "Its code is compiled and tested",
         arguments: [
             "Examples/FileStorage/FileStorage.swift", "Examples/FileStorage/TableStorage.swift",
-            "Tests/FileStorageTests/FileStorageTests.swift",
+            "Tests/ProofTests/FileStorageConformanceTests.swift",
         ])
     func code(file: String) throws {
         let root = #filePath.split(separator: "/", omittingEmptySubsequences: false).dropLast(3).joined(separator: "/")

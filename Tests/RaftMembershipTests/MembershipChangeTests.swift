@@ -111,7 +111,7 @@ struct MembershipChangeTests {
     static let refused: [([MembershipChange], String)] = [
         ([.remove(9)], "node 9 is not a member: the members are 1, 2, 3"),
         ([.promote(2)], "node 2 is already a voter"),
-        ([.demote(3)], "node 3 does not vote"),
+        ([.demote(3)], "node 3 is not a voter"),
         ([.add(2, addresses: ["memory:2"])], "node 2 is already a member"),
         ([.add(0, addresses: ["memory:0"])], "node id 0 is not allowed: ids start at 1"),
         ([.add(4, addresses: [])], "node 4 needs 1 to 16 addresses, not 0"),

@@ -1,0 +1,17 @@
+import FileStorage
+import RaftCore
+import RaftCrashRecorder
+import RaftTesting
+import Testing
+
+/// With much room for purged entries, and with none, so that the file is written anew at each purge.
+@Test("The storage of the guide passes the conformance suite (D1-D3, L4, L7, L8, L13, S10)", arguments: [1 << 20, 0])
+func conforms(spareBytes: Int) async throws {
+    var options = StorageConformanceOptions()
+    options.recorder = .systemCalls
+    let suite = StorageConformance(options: options) { directory in
+        try StorageProvider.file(at: directory, spareBytes: spareBytes)
+            .open(StorageContext(node: 1, clusterName: "test"))
+    }
+    try await suite.check().requireConformance()
+}
