@@ -240,7 +240,9 @@ let package = Package(
 // Plugins and examples see only the public API, like the package of a user.
 
 @MainActor func plugin(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {
-    .target(name: name, dependencies: dependencies, path: path, packageAccess: false, swiftSettings: settings)
+    .target(
+        name: name, dependencies: dependencies, path: path, exclude: ["README.md"], packageAccess: false,
+        swiftSettings: settings)
 }
 
 func exampleModule(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {
