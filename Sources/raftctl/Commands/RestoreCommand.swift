@@ -204,8 +204,9 @@ private struct RunningRestore {
                 return try await machine.apply(command, isRepeated: true)
             } catch {
                 // If the outcome of one attempt is unknown, it stays unknown even if a later attempt is refused.
+                // The code is kept, so that a chunk that is too large is still split.
                 guard error.status == .unknown, attempt < Self.attempts else {
-                    throw attempt > 1 ? Failure(.unknown, error.message) : error
+                    throw attempt > 1 ? Failure(.unknown, error.message, code: error.code) : error
                 }
                 attempt += 1
             }
