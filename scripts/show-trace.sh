@@ -43,7 +43,7 @@ trace=$(sed -n 's/^trace //p' "$directory/trace")
 # Wait until all three nodes have applied the write. Followers do so last, after the next message of the leader.
 for ((attempt = 0; attempt < 200; attempt++)); do
     spans=$("$binaries/raftd" spans --trace "$trace" "$directory"/*.spans)
-    index=$(sed -nE 's/.*raft\.serve index=([0-9]+) message=proposeInSession.*/\1/p' <<<"$spans")
+    index=$(sed -nE 's/.*raft\.serve index=([0-9]+) message=propose .*/\1/p' <<<"$spans")
     [ "$(grep -cE "raft\.apply.* index=$index\$" <<<"$spans")" = 3 ] && break
     sleep 0.05
 done
