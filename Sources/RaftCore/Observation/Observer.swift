@@ -152,7 +152,8 @@ package final class Observer: @unchecked Sendable {
     /// Records that `count` appended proposals end with an unknown outcome.
     func gaveUp(_ count: Int, _ error: RaftError) {
         tracer.notice(
-            .proposalsLost, "the outcome of \(count) proposals is unknown: \(error.message)", fields: [.count(count)])
+            .proposalsUnknown, "the outcome of \(count) proposals is unknown: \(error.message)", fields: [.count(count)]
+        )
     }
 
     // MARK: Reads and other calls

@@ -12,9 +12,9 @@ extension EventKind {
             "Uncommitted entries were removed, because the leader has other entries at their place.")
     }
 
-    @inlinable public static var proposalsLost: EventKind {
+    @inlinable public static var proposalsUnknown: EventKind {
         EventKind(
-            "raft.proposals.lost", id: "4df61a01ba194c18834e284f635b1ace", level: .notice, fields: "count",
+            "raft.proposals.unknown", id: "4df61a01ba194c18834e284f635b1ace", level: .notice, fields: "count",
             "Proposals ended with an unknown outcome, because this node did not learn whether they were committed.")
     }
 
