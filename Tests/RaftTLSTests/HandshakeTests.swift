@@ -296,8 +296,10 @@
         func hostile(at position: Int) async throws {
             let logs = try await meet { try $0.pipeline.syncOperations.addHandler(Sender(Self.hostileBytes[position])) }
             #expect(logs.server.count == 1)
+            let line = try #require(logs.server.first)
             #expect(
-                logs.server.allSatisfy { $0.hasPrefix("127.0.0.1 does not ") && !$0.contains("\n") }, "\(logs.server)")
+                line.hasPrefix("127.0.0.1 does not use TLS") || line.hasPrefix("127.0.0.1 violates the TLS protocol"))
+            #expect(!line.contains("\n"))
         }
 
         @Test("A connection on which TLS does not begin is closed after some time")
