@@ -91,10 +91,6 @@ struct RaftBench: AsyncParsableCommand {
     var keys: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
-    @Flag(help: "Compares the benchmark without tracing, and with that of raftd at the levels info and trace.")
-    var traceTable = false
-    @Flag(help: "Measures the time that an event takes in the flight recorder.")
-    var recorder = false
     @Flag(inversion: .prefixedNo, help: "Also measures the maximum throughput of this host.")
     var limit = true
 
@@ -132,11 +128,8 @@ struct RaftBench: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let modes = [table != nil, traceTable, recorder, scenario != nil]
-        try require(
-            modes.count { $0 } <= 1, "use only one of --table, --trace-table, --recorder and --scenario")
+        try require(table == nil || scenario == nil, "use either --table or --scenario, not both")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
-        if recorder { return try RecorderProbe(seconds: duration ?? 1).run(output) }
         let runner = BenchRunner(measuresLimit: limit)
         let tables = BenchTable(runner: runner, output: output)
         switch table {
@@ -150,7 +143,7 @@ struct RaftBench: AsyncParsableCommand {
         let sink = traceSink ?? (level == .processes || traceLevel != nil ? .raftd : .none)
         let parameters = BenchParameters(
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
-            clients: clients, size: size ?? 16, readRatio: readRatio, duration: duration ?? (traceTable ? 2 : 5),
+            clients: clients, size: size ?? 16, readRatio: readRatio, duration: duration ?? 5,
             operations: operations, rate: rate, batch: batch, isQueued: queued,
             tracing: TraceParameters(sink: sink, level: traceLevel ?? .info))
         if let scenario {
@@ -158,12 +151,6 @@ struct RaftBench: AsyncParsableCommand {
                 Scenario(
                     scenario, of: parameters, size: size, repetitions: repetitions, keys: keys, entries: entries))
             return try output.show(result.text, result.json)
-        }
-        if traceTable {
-            try require(
-                traceLevel == nil && traceSink == nil,
-                "--trace-table chooses the levels and sinks: remove --trace-level and --trace-sink")
-            return try await tables.runTracing(of: parameters)
         }
         let result = try await runner.run(parameters)
         try output.show(result.text, result.json)

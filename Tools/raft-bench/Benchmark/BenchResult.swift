@@ -55,7 +55,7 @@ struct BenchResult: Sendable {
                 + (measurement.firstError.map { ": \($0)" } ?? ""),
             "  latency     \(latency.joined(separator: ", "))",
             "  usage       \(usage.processorSeconds.tenths) s processor time, \((usage.residentBytes ?? 0) >> 20) MiB, "
-                + "\(usage.flushes.map { "\($0)" } ?? "unknown") flushes of the disk",
+                + (usage.flushes.map { "\($0) fsyncs" } ?? "fsyncs not counted"),
         ]
         if let limit {
             let reached = ratio.map { ", reached \($0.percent)" } ?? ""

@@ -50,18 +50,6 @@ struct BenchTable: Sendable {
         }
     }
 
-    /// Runs a benchmark without tracing, and then with the tracing of raftd at the levels `info` and `trace`.
-    func runTracing(of base: BenchParameters) async throws {
-        try base.validate()
-        showHead()
-        var load = base
-        for tracing in [TraceParameters(), TraceParameters(sink: .raftd), TraceParameters(sink: .raftd, level: .trace)]
-        {
-            load.tracing = tracing
-            try await showRow(load, runs: 3)
-        }
-    }
-
     /// Returns the parameters of writes to three processes of raftd on Unix sockets, with storage on disk.
     private static func durable(clients: Int, duration: Double) -> BenchParameters {
         BenchParameters(
