@@ -183,7 +183,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         while let orders = queue.drain() {
             if state.isDurable == nil { recoverDurableState() }
             let heldBefore = state.held.count
-            for order in orders { take(order) }
+            for order in orders { handle(order) }
             let held = state.held.count
             if held != heldBefore { heldCount.store(held, ordering: .relaxed) }
         }
@@ -213,12 +213,12 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             && batch.firstIndex == state.applied.next && batch.byteCount <= Self.partBytes
     }
 
-    private func take(_ order: ApplyRequest) {
+    private func handle(_ order: ApplyRequest) {
         // The applier is alive even if other requests wait for a snapshot.
         if case .beat = order { return pulse.stepped() }
         if case .goOn = order {
             state.isPaused = false
-            return takeHeld()
+            return handleHeld()
         }
         guard state.isWaiting else {
             carryOut(order)
@@ -232,15 +232,15 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             state.isAwaitingState = false
             carryOut(order)
             // If a copy is being restored, the held requests wait for it. A witness has no state to restore (rule W1).
-            if !state.isRestoring { takeHeld() }
+            if !state.isRestoring { handleHeld() }
         case .restored(let restoration, let release):
             install(restoration)
             release(restoration)
-            takeHeld()
+            handleHeld()
         case .unreadable(let snapshot, let reason):
             state.isRestoring = false
             halt(before: snapshot.last.index, reason)
-            takeHeld()
+            handleHeld()
         case .finish(let completion):
             // The node stops, so it does not need the snapshot any more.
             for order in state.held { drop(order) }
@@ -261,10 +261,10 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         }
     }
 
-    private func takeHeld() {
+    private func handleHeld() {
         let held = state.held
         state.held = []
-        for order in held { take(order) }
+        for order in held { handle(order) }
     }
 
     private func install(_ restoration: Restoration) {

@@ -4,7 +4,7 @@ import RaftTracing
 // Passes each piece of mail, and each effect of the engine, to the part that owns it.
 extension Driver {
     /// Handles all input except messages of peers, proposals and reads.
-    func take(_ mail: Mail) {
+    func handle(_ mail: Mail) {
         do throws(NodeFailure) {
             switch mail {
             case .input(let input):
@@ -14,7 +14,7 @@ extension Driver {
                 observer.written(since: engine.times.writes.first?.submitted, at: now)
                 for id in ids { step(.persisted(id)) }
             case .failure(let failure): throw failure
-            case .peer(let news): if let input = try host.take(news, engine, at: now) { step(input) }
+            case .peer(let news): if let input = try host.handle(news, engine, at: now) { step(input) }
             case .call(let id, let call): if calls.admit(call, as: id) { begin(call.input(id)) }
             case .callFailed(let id, let reason): calls.end(id, with: .failed(reason), engine, at: now)
             case .apply(let request): applyQueue.submit(request, &engine)

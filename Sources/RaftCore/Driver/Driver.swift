@@ -97,7 +97,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// Processes all input that has arrived, and carries out effects until none are left.
     private func turn() {
         observer.beginTurn(&engine)
-        takeIn()
+        handleInput()
         repeat {
             execute()
             // Send requests before waking the disk's thread, which may take this thread's core.
@@ -121,7 +121,7 @@ package final class Driver: Job, @unchecked Sendable {
     }
 
     /// Processes all input: first messages and other mail in the order of arrival, then proposals, then reads.
-    private func takeIn() {
+    private func handleInput() {
         let count = contents.messages.count
         // Reversed, so that each is moved out of the list and not copied.
         contents.messages.reverseInPlace()
@@ -132,7 +132,7 @@ package final class Driver: Job, @unchecked Sendable {
                 {
                     receive(envelope)
                 }
-                take(mail.content)
+                handle(mail.content)
             }
             contents.mail.clear()
         }

@@ -72,7 +72,7 @@ package final class NodeHost: @unchecked Sendable {
 
     /// Handles news about a peer.
     /// - Returns: The input that follows from it; nil if there is none.
-    func take(_ news: PeerNews, _ engine: RaftEngine, at now: Instant) throws(NodeFailure) -> Input? {
+    func handle(_ news: PeerNews, _ engine: RaftEngine, at now: Instant) throws(NodeFailure) -> Input? {
         switch news {
         case .connected(let id, let clientAddresses):
             directory.connected(id, clientAddresses: clientAddresses)

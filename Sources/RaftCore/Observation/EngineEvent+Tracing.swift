@@ -77,7 +77,7 @@ extension EngineEvent {
                 fields: [.index(id.index.rawValue), .term(id.term.rawValue)])
         case .learnerCaughtUp(let learner, let rounds):
             tracer.info(
-                .learnerReady, "node \(learner.id) has caught up in \(rounds) rounds and may vote",
+                .learnerReady, "node \(learner.id) has caught up in round \(rounds) and may vote",
                 fields: [.peer(learner.id.rawValue), .count(rounds)])
         case .memberReturned(let peer):
             tracer.warning(

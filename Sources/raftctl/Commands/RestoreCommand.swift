@@ -69,7 +69,7 @@ struct RestoreCommand: AsyncParsableCommand {
         try BackupReport(header: reader.header, fileBytes: reader.fileBytes).show(
             global.output,
             ["restoredAt": index?.rawValue, "keys": machine.count, "keysBefore": before],
-            text: ": its \(machine.count) keys replaced \(before) keys"
+            text: ": restored; keys before: \(before), now: \(machine.count)"
                 + (index.map { ", at entry \($0)" } ?? ""))
     }
 

@@ -62,7 +62,7 @@ extension RaftEngine {
             return
         }
         let entries = admitted(request.entries)
-        guard take(entries) else { return }
+        guard appendMissing(entries) else { return }
         let proven = max(request.previous.index, entries.isEmpty ? .zero : entries.lastIndex)
         following.verify(through: proven)
         commit(upTo: min(request.leaderCommit, proven))
@@ -142,7 +142,7 @@ extension RaftEngine {
 
     /// Appends the entries that the log does not have, after removing entries that conflict (rules L1, L2). Returns
     /// false if the entries were rejected.
-    private mutating func take(_ entries: EntryBatch) -> Bool {
+    private mutating func appendMissing(_ entries: EntryBatch) -> Bool {
         guard !entries.isEmpty else { return true }
         var position = max(0, log.base.index - entries.firstIndex + 1)
         while position < entries.count {
