@@ -22,7 +22,7 @@ public import RaftCoding
 /// }
 /// ```
 ///
-/// Types that are `Codable` need no codec. <doc:StateMachines> shows a larger state machine.
+/// Types that are `Codable` need no codec. <doc:/RaftCore/StateMachines> shows a larger state machine.
 public protocol StateMachine: Sendable {
     /// The type of a change that clients propose.
     associatedtype Command: Sendable
@@ -65,7 +65,7 @@ public protocol StateMachine: Sendable {
     /// The highest version of this state machine that the program knows. Default: 1.
     ///
     /// A new command, another effect of an old one, and new stored state each need a new version. The cluster uses it
-    /// when all members know it (rule C10): see <doc:ChangingMachines>.
+    /// when all members know it (rule C10): see <doc:/RaftCore/ChangingMachines>.
     static var version: Int { get }
 
     /// Returns the version that a command needs. Until the cluster uses it, the command is refused. Default: 1.
