@@ -60,12 +60,18 @@ let sources: [Target] = [
         providers: [.apt(["libsystemd-dev"])]),
     module("RaftMetricsExport", ["RaftCore", "RaftMembership", metrics]),
 
-    // The client, the composition root, and the programs.
+    // The client, a node in a server, the daemon, and the programs.
     module("RaftClient", core + sockets + ["CRaftChecksum"]),
+    module(
+        "RaftService",
+        core + sockets + [
+            "RaftMetricsExport", "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
+            metrics, lifecycle, logging,
+        ]),
     module(
         "RaftDaemon",
         core + sockets + [
-            "RaftTracingJournald", "RaftTracingSpans", "RaftMetricsExport", "RaftMemory", "RaftFiles",
+            "RaftService", "RaftTracingJournald", "RaftTracingSpans", "RaftMetricsExport", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, metrics, arguments, lifecycle, signals, logging, yams,
         ]),

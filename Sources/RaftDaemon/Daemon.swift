@@ -1,6 +1,5 @@
 // A daemon needs `StateMachine` and `Service` too.
-@_exported public import RaftCore
-@_exported public import ServiceLifecycle
+@_exported public import RaftService
 
 /// A program that runs one node of a cluster, made of modules.
 ///

@@ -7,6 +7,7 @@ import RaftTracing
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 @Suite("A node treats a client according to its certificate")
 struct ClientCertificateTests {

@@ -9,6 +9,7 @@ import RaftTransportUnix
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 @Suite("A node serves a client connection")
 struct ClientSessionTests {

@@ -9,6 +9,7 @@ import Testing
 
 @testable import RaftClient
 @testable import RaftDaemon
+@testable import RaftService
 @testable import raftctl
 
 @Suite("A node gives backups", .timeLimit(.minutes(1)))
@@ -82,7 +83,7 @@ struct NodeBackupTests {
         }
     }
 
-    private func open(_ snapshot: SnapshotID, in bodies: BackupBodies) async -> RaftError.Code? {
+    private func open(_ snapshot: SnapshotID, in bodies: BackupBodies<AnyStateMachine>) async -> RaftError.Code? {
         await withCheckedContinuation { continuation in
             bodies.open(snapshot) { result in
                 if case .failure(let error) = result {

@@ -2,6 +2,7 @@ import RaftDaemon
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 @Suite("Unread answers")
 struct UnreadAnswersTests {

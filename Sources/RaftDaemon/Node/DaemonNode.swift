@@ -158,7 +158,7 @@ package final class DaemonNode: Service {
         limits.drainTimeout = .nanoseconds(Int64(configuration.clientsDrain))
         let clients = ClientServer(
             raft: raft, eventLoop: threads.environment.eventLoop, tracer: context.tracer.scoped(to: "clients"),
-            limits: limits, certificates: context.certificates, machine: machine, metrics: metrics)
+            limits: limits, certificates: context.certificates, json: machine.json, metrics: metrics)
         if let transport = raft.host.transport as? ChannelTransport {
             clients.relay(over: transport, electionTimeout: configuration.raft.electionTimeout.upperBound)
         }

@@ -6,6 +6,7 @@ import RaftTLS
 import RaftTracing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 /// A server for client connections without sockets, and with a clock that the test controls. The test acts as the
 /// client.

@@ -5,6 +5,7 @@ import Testing
 
 @testable import RaftMetricsExport
 @testable import RaftDaemon
+@testable import RaftService
 
 @Suite("Serving metrics over HTTP", .timeLimit(.minutes(1)), .serialized)
 struct MetricsServerTests {

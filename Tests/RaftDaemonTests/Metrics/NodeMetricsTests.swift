@@ -7,6 +7,7 @@ import RaftTracing
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 @Suite("The metrics of a node", .timeLimit(.minutes(1)))
 struct NodeMetricsTests {

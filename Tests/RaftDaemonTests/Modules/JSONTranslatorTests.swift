@@ -5,6 +5,7 @@ import RaftTracing
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 /// A state machine with types for all checks of JSON text.
 struct Shelf: StateMachine, Codable {

@@ -9,11 +9,12 @@ import Synchronization
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 @Suite("Expensive requests do not block the driver", .timeLimit(.minutes(1)))
 struct CostlyRequestTests {
     /// Runs `body` with a node that is its own leader, and with its client service.
-    private func withNode(_ body: (DaemonNode, RaftClientService) async throws -> Void) async throws {
+    private func withNode(_ body: (DaemonNode, RaftClientService<AnyStateMachine>) async throws -> Void) async throws {
         try await withTemporaryDirectory { directory in
             let configuration = try load(
                 """

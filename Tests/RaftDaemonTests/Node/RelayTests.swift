@@ -9,6 +9,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftDaemon
+@testable import RaftService
 
 @Suite("Every member serves every request", .timeLimit(.minutes(2)))
 struct RelayTests {

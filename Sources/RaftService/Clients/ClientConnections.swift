@@ -1,4 +1,4 @@
-import NIOCore
+package import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
@@ -182,7 +182,7 @@ final class ClientConnections {
 
 extension Duration {
     /// This duration in nanoseconds, limited to a century.
-    var timeAmount: TimeAmount {
+    package var timeAmount: TimeAmount {
         let (seconds, attoseconds) = components
         return .nanoseconds(min(max(seconds, 0), 3_000_000_000) * 1_000_000_000 + attoseconds / 1_000_000_000)
     }

@@ -7,24 +7,24 @@ import Synchronization
 /// An open body stays readable after a newer snapshot has replaced it. It is closed when no client has read from it for
 /// a minute. The number of bodies is limited. When the limit is reached, a new backup replaces one that has not been
 /// read for some seconds; if there is none, it is refused as overloaded.
-final class BackupBodies: Job {
+final class BackupBodies<Machine: StateMachine>: Job {
     private struct Body {
         var id: SnapshotID
         var reader: any SnapshotReader
         var lastRead: Instant
     }
 
-    static let most = 4
+    static var most: Int { 4 }
     /// How long an unused body is kept, in nanoseconds.
     private let idleTimeout: UInt64
     /// How long an unused body is kept while another backup needs its place, in nanoseconds.
     private let idleTimeoutWhenFull: UInt64
 
-    private let raft: Raft<AnyStateMachine>
+    private let raft: Raft<Machine>
     private let state = Mutex<(bodies: [Body], serialQueue: (any SerialQueue)?)>(([], nil))
 
     init(
-        raft: Raft<AnyStateMachine>, idleTimeout: UInt64 = 60_000_000_000, idleTimeoutWhenFull: UInt64 = 5_000_000_000
+        raft: Raft<Machine>, idleTimeout: UInt64 = 60_000_000_000, idleTimeoutWhenFull: UInt64 = 5_000_000_000
     ) {
         self.raft = raft
         self.idleTimeout = idleTimeout

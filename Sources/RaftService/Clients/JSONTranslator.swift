@@ -1,14 +1,17 @@
 import FoundationEssentials
 import RaftClient
-import RaftCore
+package import RaftCore
 
 /// Translates between JSON and the codec of a state machine, for clients that do not know its types. Works for types
 /// that are `Codable`.
-struct JSONTranslator: Sendable {
+package struct JSONTranslator: Sendable {
+    /// The name of the state machine.
+    let name: String
     private let command, output, query, answer: @Sendable ([UInt8]) throws -> [UInt8]
 
     /// - Parameter name: What errors call the state machine.
-    init<Machine: StateMachine>(_: Machine.Type, named name: String) {
+    package init<Machine: StateMachine>(_: Machine.Type, named name: String) {
+        self.name = name
         command = { json in
             var bytes: [UInt8] = []
             try Machine.encodeCommand(Self.decode(json, "state machine \(name) expects a command"), into: &bytes)

@@ -4,7 +4,7 @@ package import RaftCore
 import RaftMembership
 package import RaftTLS
 package import RaftTracing
-import RaftTransportUnix
+package import RaftTransportUnix
 import Synchronization
 
 /// Serves clients over the client protocol (see `ClientProtocol.md`). It runs on the driver's event loop, so that a
@@ -24,22 +24,13 @@ package final class ClientServer: Sendable {
     ///   - raft: The node to serve.
     ///   - eventLoop: The event loop of the driver of `raft`, so that requests and answers do not change threads.
     ///   - limits: The limits, made with `RaftOptions.maximumCommandBytes` of `raft`.
-    ///   - machine: The module of the state machine. Without it, commands are not checked before they are proposed.
+    ///   - json: The name of the state machine, and its translation from and to JSON.
     package convenience init(
-        raft: Raft<AnyStateMachine>, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
-        machine: MachineModule? = nil
+        raft: Raft<some StateMachine>, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
+        certificates: Certificates? = nil, json: JSONTranslator?, metrics: NodeMetrics
     ) {
         self.init(
-            raft: raft, eventLoop: eventLoop, tracer: tracer, limits: limits, machine: machine,
-            metrics: NodeMetrics(raft: raft, tracer: tracer))
-    }
-
-    convenience init(
-        raft: Raft<AnyStateMachine>, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
-        certificates: Certificates? = nil, machine: MachineModule?, metrics: NodeMetrics
-    ) {
-        self.init(
-            service: RaftClientService(raft: raft, machine: machine, metrics: metrics), eventLoop: eventLoop,
+            service: RaftClientService(raft: raft, json: json, metrics: metrics), eventLoop: eventLoop,
             tracer: tracer, limits: limits, certificates: certificates, admit: { raft.objection(toClient: $0) },
             tally: metrics.clients)
     }
@@ -105,7 +96,7 @@ package final class ClientServer: Sendable {
 
     /// Relays requests to the leader over `transport`, and serves those that other members relay (rule W11).
     /// - Parameter electionTimeout: The longest election timeout.
-    func relay(over transport: ChannelTransport, electionTimeout: Duration) {
+    package func relay(over transport: ChannelTransport, electionTimeout: Duration) {
         // A transport of a plugin may have an event loop of its own.
         guard transport.eventLoop === eventLoop else { return }
         eventLoop.execute { [hub, eventLoop] in
@@ -133,7 +124,7 @@ package final class ClientServer: Sendable {
     }
 
     /// Keeps the current trace levels: levels that clients raised do not return to the former ones.
-    func keepTraceLevels() { eventLoop.execute { [hub] in hub.value.keepLevels() } }
+    package func keepTraceLevels() { eventLoop.execute { [hub] in hub.value.keepLevels() } }
 
     /// Stops accepting connections, answers pending requests, refuses new ones, and closes all connections after
     /// `ClientLimits.drainTimeout` at the latest. Call it before the node shuts down. Further calls have no effect.
@@ -166,7 +157,7 @@ extension Raft {
     ///
     /// A member's certificate counts only while the node is a member (rule N3). A node that does not belong to a
     /// cluster yet knows no members, and accepts all of them.
-    func objection(toClient owner: CertifiedIdentity) -> String? {
+    package func objection(toClient owner: CertifiedIdentity) -> String? {
         guard let id = owner.member else { return nil }
         let membership = driver.observer.membership
         guard !membership.isEmpty, membership.slot(of: id) == nil else { return nil }

@@ -5,29 +5,32 @@ import RaftPlatform
 import RaftTracing
 
 /// Serves clients of a node with its `Raft`.
-struct RaftClientService: ClientService {
-    let raft: Raft<AnyStateMachine>
-    private let machine: MachineModule?
-    private let bodies: BackupBodies
+final class RaftClientService<Machine: StateMachine>: ClientService {
+    let raft: Raft<Machine>
+    /// Proposals and reads. They do not use `raft`, so that those of a daemon run no generic code.
+    private let calls: EncodedCalls
+    private let json: JSONTranslator?
+    private let bodies: BackupBodies<Machine>
     private let reports: NodeMetrics
     /// The thread for answers that take long to make, and for large commands.
     private let answerer = WorkerThread(name: "raft-answers")
 
-    init(raft: Raft<AnyStateMachine>, machine: MachineModule? = nil, metrics: NodeMetrics) {
+    init(raft: Raft<Machine>, json: JSONTranslator? = nil, metrics: NodeMetrics) {
         self.raft = raft
-        self.machine = machine
+        calls = EncodedCalls(raft)
+        self.json = json
         reports = metrics
         bodies = BackupBodies(raft: raft)
     }
 
-    var machineName: String { machine?.name ?? "" }
+    var machineName: String { json?.name ?? "" }
 
     func propose(
         _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
     ) {
         @Sendable func decodeAndPropose() {
-            raft.proposeForClient(command, as: call, trace: trace, completion: completion)
+            calls.propose(command, call, trace, completion)
         }
         // Decoding a large command takes long, and the driver has other work.
         guard command.count > 1 << 16, answerer.schedule(decodeAndPropose) else { return decodeAndPropose() }
@@ -60,7 +63,7 @@ struct RaftClientService: ClientService {
                             "the client has too many unread answers: read them before sending more requests"))
                     : Self.answer(query, from: machine))
         }
-        raft.readForClient(guarantee, trace: trace) { [answerer] result in
+        calls.read(guarantee, trace) { [answerer] result in
             switch result {
             case .success(let machine):
                 // A list request of thirty bytes may ask for ten thousand entries. If many answers were made already,
@@ -77,10 +80,10 @@ struct RaftClientService: ClientService {
         _ bytes: [UInt8], _ translation: ClientRequest.Translation,
         completion: @escaping @Sendable (Result<[UInt8], CommandRefused>) -> Void
     ) {
-        guard let machine else { return completion(.failure(CommandRefused("this node cannot translate JSON"))) }
+        guard let json else { return completion(.failure(CommandRefused("this node cannot translate JSON"))) }
         // Translating a long text takes time.
         answerer.schedule {
-            completion(Result { () throws(CommandRefused) in try machine.json.translate(bytes, translation) })
+            completion(Result { () throws(CommandRefused) in try json.translate(bytes, translation) })
         }
     }
 
@@ -121,7 +124,7 @@ struct RaftClientService: ClientService {
     func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
         if isStale { return offer(attempts: 3, completion) }
         // A deposed leader that does not know it yet may lack acknowledged writes (rule R1).
-        raft.readForClient(.linearizable, trace: nil) { result in
+        calls.read(.linearizable, nil) { [self] result in
             switch result {
             case .success: offer(attempts: 3, completion)
             case .failure(let error): completion(.failure(error))
@@ -132,7 +135,7 @@ struct RaftClientService: ClientService {
     /// Takes a snapshot and opens its body.
     /// - Parameter attempts: The number of attempts. A newer snapshot may replace one before it is opened.
     private func offer(attempts: Int, _ completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
-        raft.takeSnapshot { result in
+        raft.takeSnapshot { [self] result in
             let snapshot: Snapshot
             switch result {
             case .success(let taken): snapshot = taken.snapshot
@@ -142,7 +145,7 @@ struct RaftClientService: ClientService {
                 let message = "node \(raft.host.node) is a witness and has no state to back up: ask another node"
                 return raft.status { completion(.failure(RaftError(.unconfirmed, message, leader: $0.leader))) }
             }
-            bodies.open(snapshot.id) { opened in
+            bodies.open(snapshot.id) { [self] opened in
                 switch opened {
                 case .success:
                     let name = raft.host.clusterName

@@ -1,21 +1,21 @@
 import RaftClient
-import RaftCore
-import RaftMetricsExport
-import RaftTLS
+package import RaftCore
+package import RaftMetricsExport
 import RaftPlatform
-import RaftTracing
+package import RaftTLS
+package import RaftTracing
 
 /// All metrics of a node: those of its `Raft`, its clients and its process. Can be used on any thread. It calls back on
 /// its own thread, because the driver has no time to format reports.
-final class NodeMetrics: Sendable {
+package final class NodeMetrics: Sendable {
     let clients: ClientTally
-    let reports: SharedReport<RaftMetrics, MetricReport>
+    package let reports: SharedReport<RaftMetrics, MetricReport>
     /// The metrics in the text format of Prometheus.
     let texts: SharedReport<MetricReport, [UInt8]>
     /// The node's status for clients.
     let status: SharedReport<RaftStatus, RaftStatus>
 
-    init(raft: Raft<AnyStateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
+    package init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
         let clients = ClientTally()
         // The start time, in seconds since 1970.
@@ -39,7 +39,7 @@ final class NodeMetrics: Sendable {
         status = SharedReport(on: worker, ask: { raft.status(completion: $0) }, make: { $0 })
     }
 
-    func report() async -> MetricReport {
+    package func report() async -> MetricReport {
         await withCheckedContinuation { continuation in reports.get { continuation.resume(returning: $0) } }
     }
 }

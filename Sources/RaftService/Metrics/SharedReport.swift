@@ -3,8 +3,8 @@ import Synchronization
 
 /// A report that is made once for all callers that wait for it, on a separate thread. A thousand calls at the same time
 /// cause only two reports, so they cost the node and its driver little.
-final class SharedReport<Source: Sendable, Report: Sendable>: Sendable {
-    typealias Completion = @Sendable (Report) -> Void
+package final class SharedReport<Source: Sendable, Report: Sendable>: Sendable {
+    package typealias Completion = @Sendable (Report) -> Void
 
     private struct State {
         /// The callers of the next report. Their number is limited, because each client may have only a few such
@@ -32,7 +32,7 @@ final class SharedReport<Source: Sendable, Report: Sendable>: Sendable {
     }
 
     /// Gets a report with data that was collected after this call. The completion runs on the worker.
-    func get(_ completion: @escaping Completion) {
+    package func get(_ completion: @escaping Completion) {
         let isFirst = state.withLock { state in
             state.waiting.append(completion)
             defer { state.isBeingMade = true }
