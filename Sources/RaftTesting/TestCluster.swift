@@ -71,7 +71,7 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
                 do {
                     result = .success(try machine.apply(command))
                 } catch {
-                    result = .failure(RaftError(.refused, "\(error)"))
+                    result = .failure(RaftError(refusal: error))
                 }
                 if let failure { result = .failure(failure) }
             }
@@ -122,7 +122,7 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
         let (machine, failure) = state.withLock { ($0.machine, $0.failure) }
         await delay()
         if let failure { throw failure }
-        do { return try machine.answer(query) } catch { throw RaftError(.refused, "\(error)") }
+        do { return try machine.answer(query) } catch { throw RaftError(refusal: error) }
     }
 
     public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {

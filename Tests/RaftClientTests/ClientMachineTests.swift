@@ -11,7 +11,7 @@ struct ClientMachineTests {
         private(set) var total = 0
 
         mutating func apply(_ amount: Int) throws -> Int {
-            guard amount > 0 else { throw CommandRefused("\(amount) is not positive") }
+            guard amount > 0 else { throw CommandRefused(Samples.Full(free: total)) }
             total += amount
             return total
         }
@@ -52,7 +52,7 @@ struct ClientMachineTests {
         }
 
         private static func answer(_ body: () throws -> ClientResponse.Kind) -> ClientResponse.Kind {
-            do { return try body() } catch { return .error(RaftError(.refused, "\(error)")) }
+            do { return try body() } catch { return .error(RaftError(refusal: error)) }
         }
     }
 
@@ -84,6 +84,7 @@ struct ClientMachineTests {
             #expect(total == 5 && answer == 5)
             let refused = await #expect(throws: RaftError.self) { try await counter.propose(-5) }
             #expect(refused?.code == .refused && refused?.outcome == .committed)
+            #expect(refused?.refusal(as: Samples.Full.self) == Samples.Full(free: 5))
         }
     }
 

@@ -7,18 +7,24 @@ import Testing
 /// Tests the behaviour that all implementations of `Replicated` share.
 @Suite("A replicated state machine", .timeLimit(.minutes(2)))
 struct ReplicatedTests {
+    enum Mistake: Error, Codable, Equatable {
+        case notPositive(Int)
+        case emptyQuestion
+    }
+
     struct Counter: StateMachine, Codable {
         private(set) var total = 0
 
         var isInline: Bool { true }
 
         mutating func apply(_ amount: Int) throws -> Int {
-            guard amount > 0 else { throw CommandRefused("\(amount) is not positive") }
+            guard amount > 0 else { throw CommandRefused(Mistake.notPositive(amount)) }
             total += amount
             return total
         }
 
         func answer(_ question: String) throws -> Int {
+            guard !question.isEmpty else { throw CommandRefused(Mistake.emptyQuestion) }
             guard question == "total" else { throw CommandRefused("\(question) is not known") }
             return total
         }
@@ -96,10 +102,13 @@ struct ReplicatedTests {
         #expect(outcomes.count == 3)
         #expect(try outcomes[0].get() == total + 6 && outcomes[2].get() == total + 8)
         let refusal = #expect(throws: RaftError.self) { try outcomes[1].get() }
-        #expect(refusal?.code == .refused && refusal?.outcome == .committed && refusal?.message == "-1 is not positive")
+        #expect(refusal?.code == .refused && refusal?.outcome == .committed && refusal?.message == "notPositive(-1)")
+        #expect(refusal?.refusal(as: Mistake.self) == .notPositive(-1))
 
         let refused = await #expect(throws: RaftError.self) { try await counter.query("colour") }
         #expect(refused?.code == .refused && refused?.message == "colour is not known")
+        let empty = await #expect(throws: RaftError.self) { try await counter.query("") }
+        #expect(empty?.refusal(as: Mistake.self) == .emptyQuestion && refused?.refusal(as: Mistake.self) == nil)
         let unencodable = await #expect(throws: RaftError.self) { try await counter.propose(batch: [1, 0]) }
         #expect(unencodable?.code == .refused && unencodable?.outcome == .rejected)
         #expect(try await counter.propose(batch: []).isEmpty)

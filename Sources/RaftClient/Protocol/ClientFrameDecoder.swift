@@ -221,6 +221,11 @@ package struct ClientFrameDecoder {
         case 2: outcome = .committed
         default: throw .outOfBounds(reader.offset - 1)
         }
-        return RaftError(code, try reader.readString(), outcome: outcome, leader: try reader.readLeader())
+        var error = RaftError(code, try reader.readString(), outcome: outcome, leader: try reader.readLeader())
+        if code == .refused, reader.remaining > 0 {
+            guard reader.remaining <= CommandRefused.maximumValueBytes else { throw .tooLong(reader.offset) }
+            error.refusalValue = [UInt8](try reader.readRaw(reader.remaining))
+        }
+        return error
     }
 }

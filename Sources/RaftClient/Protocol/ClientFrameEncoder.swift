@@ -146,6 +146,7 @@ package enum ClientFrameEncoder {
         writer.write(outcome)
         writer.writeString(String(error.message.prefix(1000)))
         writer.write(error.leader)
+        if let value = error.refusalValue { writer.write(value) }
         return writer.bytes
     }
 

@@ -17,7 +17,7 @@ extension Raft {
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> Machine.Answer {
         let machine = try await machine(guarantee)
-        do { return try machine.answer(query) } catch { throw RaftError(.refused, "\(error)") }
+        do { return try machine.answer(query) } catch { throw RaftError(refusal: error) }
     }
 
     /// Passes a copy of the state machine to `body`, and returns its result.

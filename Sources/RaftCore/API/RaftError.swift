@@ -13,6 +13,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
     public var message: String
     /// The leader, if the node that refused the call knows it.
     public var leader: LeaderHint?
+    /// The encoded value of the state machine's refusal, which ``refusal(as:)`` decodes.
+    package var refusalValue: [UInt8]?
 
     public var description: String { message }
 
@@ -91,6 +93,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
 
         /// The state machine refused the command or the query, or could not decode it. Nothing changed, unless the
         /// message says that the command was applied and only its output is missing.
+        /// ``RaftError/refusal(as:)`` returns the value of the refusal.
         public static let refused = Code(.refused)
         /// The command, the query or the answer exceeds a limit, such as `RaftOptions.maximumCommandBytes`.
         public static let tooLarge = Code(.tooLarge)

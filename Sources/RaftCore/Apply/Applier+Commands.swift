@@ -100,7 +100,7 @@ extension MachineApplier {
         if let refusal = error as? CommandRefused {
             state.applied = index
             if let call { keep(refusal, of: call) }
-            proposal?.fail(RaftError(.refused, refusal.description))
+            proposal?.fail(RaftError(refusal: refusal))
             return
         }
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"

@@ -107,7 +107,10 @@ extension MachineApplier {
             } catch {
                 proposal.fail(RaftError(.refused, "the command was applied, and its output cannot be read: \(error)"))
             }
-        case .refused(let why): proposal.fail(RaftError(.refused, why))
+        case .refused(let why, let value):
+            var error = RaftError(.refused, why)
+            error.refusalValue = value
+            proposal.fail(error)
         case .lost(let why):
             proposal.fail(RaftError(.refused, "the command was applied, and its output could not be kept: \(why)"))
         }
@@ -123,7 +126,7 @@ extension MachineApplier {
     }
 
     func keep(_ refusal: CommandRefused, of call: CommandInSession) {
-        keep(.refused(String(refusal.description.prefix(Self.longestReason))), of: call)
+        keep(.refused(String(refusal.description.prefix(Self.longestReason)), value: refusal.value), of: call)
     }
 
     private func keep(_ outcome: SessionResult.Outcome, of call: CommandInSession) {

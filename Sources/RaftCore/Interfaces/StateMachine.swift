@@ -199,19 +199,6 @@ struct CodableView<Machine: Codable & Sendable>: SnapshotView {
     func write(to sink: SnapshotSink) throws { try sink.encode(machine) }
 }
 
-/// An error that refuses a command. ``StateMachine/apply(_:)`` throws it, and the command's proposer receives it.
-///
-/// It must depend only on the command and the state machine's state, so that it is the same on every node (rule C7).
-public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The reason, in one line.
-    public var description: String
-
-    public init(_ description: String) { self.description = description }
-
-    @usableFromInline
-    init(undecodableQuery error: any Error) { description = "the query cannot be decoded: \(error)" }
-}
-
 /// The error for a command in the log that this release of the state machine cannot decode (rule C7).
 @usableFromInline
 struct UndecodableCommand: Error, CustomStringConvertible {

@@ -5,8 +5,8 @@ package struct SessionResult: Hashable, Sendable {
     package enum Outcome: Hashable, Sendable {
         /// The state machine's encoded output.
         case output([UInt8])
-        /// The state machine refused the command (rule C7), for this reason.
-        case refused(String)
+        /// The state machine refused the command (rule C7), for this reason and with this encoded value.
+        case refused(String, value: [UInt8]? = nil)
         /// The command was applied, but its output could not be encoded, for this reason.
         case lost(String)
     }
@@ -20,7 +20,8 @@ package struct SessionResult: Hashable, Sendable {
     var size: Int {
         switch outcome {
         case .output(let bytes): bytes.count
-        case .refused(let text), .lost(let text): text.utf8.count
+        case .refused(let text, let value): text.utf8.count + (value?.count ?? 0)
+        case .lost(let text): text.utf8.count
         }
     }
 
@@ -97,7 +98,8 @@ struct ResultWindow: Sendable {
 }
 
 // In a snapshot: the lowest serial without a result (8) and the number of results (4). Then each result: serial (8),
-// index in the log (8), kind (1: 0 output, 1 refused, 2 lost), length (4) and bytes.
+// index in the log (8), kind (1: 0 output, 1 refused, 2 lost, 3 refused with a value), length (4) and bytes. Kind 3
+// then has the length (4) and the bytes of the value.
 extension ResultWindow {
     func encode(to writer: inout ByteWriter) {
         writer.write(lowestUnanswered)
@@ -128,9 +130,10 @@ extension SessionResult {
         case .output(let bytes):
             writer.write(UInt8(0))
             writer.writeBlock(bytes)
-        case .refused(let text):
-            writer.write(UInt8(1))
+        case .refused(let text, let value):
+            writer.write(UInt8(value == nil ? 1 : 3))
             writer.writeBlock(Array(text.utf8))
+            if let value { writer.writeBlock(value) }
         case .lost(let text):
             writer.write(UInt8(2))
             writer.writeBlock(Array(text.utf8))
@@ -147,6 +150,9 @@ extension SessionResult {
         case 0: outcome = .output(bytes)
         case 1: outcome = .refused(String(decoding: bytes, as: UTF8.self))
         case 2: outcome = .lost(String(decoding: bytes, as: UTF8.self))
+        case 3:
+            let value = try reader.readBlock(limit: CommandRefused.maximumValueBytes)
+            outcome = .refused(String(decoding: bytes, as: UTF8.self), value: value)
         default: throw .outOfBounds(reader.offset)
         }
     }

@@ -242,7 +242,9 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
             return RaftError(.tooLarge, message, outcome: .committed)
         }
         // This length fits into the smallest limit that a client may have.
-        return RaftError(error.code, String(error.message.prefix(200)), outcome: error.outcome)
+        var short = RaftError(error.code, String(error.message.prefix(200)), outcome: error.outcome)
+        short.refusalValue = error.refusalValue
+        return short
     }
 
     private func markDirty() {

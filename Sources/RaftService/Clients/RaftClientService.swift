@@ -173,7 +173,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         do {
             return .success(try machine.answer(query))
         } catch {
-            return .failure(RaftError(.refused, "\(error)"))
+            return .failure(RaftError(refusal: error))
         }
     }
 }

@@ -7,6 +7,11 @@ import RaftTracing
 
 /// One message of each kind, as in the golden files.
 enum Samples {
+    /// The value of a refusal.
+    struct Full: Error, Codable, Equatable {
+        var free: Int
+    }
+
     static let cluster = ClusterID(high: 0x0102_0304_0506_0708, low: 0x1112_1314_1516_1718)
 
     static let membership: Membership = {
@@ -113,6 +118,7 @@ enum Samples {
                         .notLeader, "no", leader: LeaderHint(id: 2, clientAddresses: ["unix:2"]))))
         ),
         ("error-unknown", ClientResponse(.error(RaftError(.unknown, "gone")))),
+        ("error-refusal", ClientResponse(.error(RaftError(refusal: CommandRefused(Full(free: 2)))))),
         ("error-session", ClientResponse(.error(RaftError(.sessionExpired, "gone")))),
         (
             "trace-levels",

@@ -1,0 +1,69 @@
+import RaftCoding
+
+/// An error that refuses a command or a query. The state machine throws it, and the caller gets a ``RaftError`` with
+/// the code `refused`.
+///
+/// It must depend only on the command and the state machine's state, so that it is the same on every node (rule C7).
+public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible {
+    /// The reason, in one line.
+    public var description: String
+    /// The name of the value's type, and the encoded value; nil if the refusal has only a reason.
+    private(set) var value: [UInt8]?
+
+    /// The largest size of `value`. Client sessions keep refusals, also when they have no room for outputs.
+    package static var maximumValueBytes: Int { 1024 }
+
+    /// Creates a refusal that has only a reason.
+    public init(_ description: String) { self.description = description }
+
+    /// Creates a refusal with a value, which the caller gets from ``RaftError/refusal(as:)``. The reason is the
+    /// description of the value.
+    ///
+    /// A value that cannot be encoded, or that needs more than 1,024 bytes with the name of its type, is left out. The
+    /// reason then says so.
+    public init<Value: Codable & Error>(_ value: Value) {
+        description = "\(value)"
+        var bytes = Self.label(of: Value.self)
+        guard (try? BinaryCoder.append(value, to: &bytes)) != nil, bytes.count <= Self.maximumValueBytes else {
+            description = "a refusal's value cannot be encoded in \(Self.maximumValueBytes) bytes: \(description)"
+            return
+        }
+        self.value = bytes
+    }
+
+    @usableFromInline
+    init(undecodableQuery error: any Error) { description = "the query cannot be decoded: \(error)" }
+
+    /// Returns the bytes that precede a value of `type`: its name, with those of the types around it.
+    ///
+    /// The module is left out, because a client may compile the type into another one. So is the context of a private
+    /// type, which is an address that differs between processes.
+    fileprivate static func label(of type: Any.Type) -> [UInt8] {
+        let names = String(reflecting: type).split(separator: ".").dropFirst().filter { $0.first != "(" }
+        var writer = ByteWriter(capacity: 64)
+        writer.writeString(names.joined(separator: "."))
+        return writer.bytes
+    }
+}
+
+extension RaftError {
+    /// Returns the value with which the state machine refused the command or the query.
+    ///
+    /// ```swift
+    /// if error.refusal(as: SeatError.self) == .taken { return .conflict }
+    /// ```
+    ///
+    /// Types are told apart by their names, without the module.
+    /// - Returns: Nil for any other error, and for a value of another type or one that `type` cannot decode.
+    public func refusal<Value: Codable & Error>(as type: Value.Type) -> Value? {
+        let label = CommandRefused.label(of: type)
+        guard let refusalValue, refusalValue.starts(with: label) else { return nil }
+        return try? BinaryCoder.decode(type, from: Array(refusalValue[label.count...]))
+    }
+
+    /// Creates the error for a caller whose command or query the state machine has refused with `error`.
+    package init(refusal error: any Error) {
+        self.init(.refused, "\(error)")
+        refusalValue = (error as? CommandRefused)?.value
+    }
+}
