@@ -4,7 +4,8 @@ import Synchronization
 
 /// A replicated state machine in the test process, for tests of gateways and other services.
 ///
-/// It applies every command at once, like a healthy cluster. Set ``failure`` to see how a service handles errors. A
+/// It applies every command at once, like a healthy cluster. Set ``failure`` to see how a service handles errors.
+/// Its time stands still until you call ``advance(by:)``. A
 /// durable state machine continues where its database is, and `makeDurable` is called after each batch of commands.
 ///
 /// ```swift
@@ -12,7 +13,7 @@ import Synchronization
 /// let service = MyService(counter)
 /// counter.failure = RaftError(.notLeader, "there is no leader")
 /// ```
-public final class TestCluster<Machine: StateMachine>: Replicated {
+public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// A command that was proposed.
     struct Call: Sendable {
         var command: [UInt8]
@@ -27,6 +28,10 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
         var calls: [Call] = []
         /// Whether the state machine keeps its state on disk.
         var isDurable = false
+        var time = Duration.zero
+        var leadership = RaftLeadership(term: 1, leader: LeaderHint(id: 1), role: .leader)
+        var leadershipReaders: [AsyncStream<RaftLeadership>.Continuation] = []
+        let outputs = OutputFeed<Machine.Output>()
 
         init(machine: Machine) {
             self.machine = machine
@@ -42,6 +47,7 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
         mutating func apply(batch commands: [Machine.Command]) -> [Result<Machine.Output, RaftError>] {
             let before = applied
             let results = commands.map { apply($0) }
+            defer { outputs.publish() }
             guard isDurable, applied > before else { return results }
             do {
                 // A real node refuses the database of this cluster.
@@ -52,6 +58,21 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
                 let reason = "the state machine could not write its state at entry \(applied): \(error)"
                 failure = RaftError(.stopped, reason)
                 return results.map { _ in .failure(RaftError(.failed, reason)) }
+            }
+        }
+
+        /// Applies the command of each timer that is due until `end`, at its deadline (rule K4).
+        mutating func runTimers(until end: Duration) {
+            defer { time = end }
+            var last: (deadline: Duration, repeats: Int)?
+            while Machine.usesTime, failure == nil, let timer = machine.nextTimer, timer.deadline <= end {
+                last = (timer.deadline, last?.deadline == timer.deadline ? (last?.repeats ?? 0) + 1 : 0)
+                // A node slows such a timer down.
+                if last?.repeats == 100 { return }
+                time = max(time, timer.deadline)
+                let count = calls.count
+                _ = apply(batch: [timer.command])
+                calls.removeLast(calls.count - count)
             }
         }
 
@@ -67,9 +88,12 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
                 result = .failure(failure)
             } else {
                 applied = applied.next
-                machine.advance(to: EntryPosition(index: applied, version: Machine.version))
+                machine.advance(
+                    to: EntryPosition(index: applied, time: Machine.usesTime ? time : .zero, version: Machine.version))
                 do {
-                    result = .success(try machine.apply(command))
+                    let output = try machine.apply(command)
+                    if outputs.hasReaders { outputs.collect(output, at: applied) }
+                    result = .success(output)
                 } catch {
                     result = .failure(RaftError(refusal: error))
                 }
@@ -103,6 +127,58 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
         set { state.withLock { $0.failure = newValue } }
     }
 
+    /// Whether this node leads. Default: true. Each change begins a new term; commands are applied in either case.
+    public var isLeading: Bool {
+        get { state.withLock { $0.leadership.role == .leader } }
+        set {
+            state.withLock { state in
+                guard newValue != (state.leadership.role == .leader) else { return }
+                state.leadership = RaftLeadership(
+                    term: Term(state.leadership.term.rawValue + 1), leader: LeaderHint(id: newValue ? 1 : 2),
+                    role: newValue ? .leader : .follower)
+                for reader in state.leadershipReaders { reader.yield(state.leadership) }
+            }
+        }
+    }
+
+    /// Moves the log's time forward. Each timer that becomes due is applied at its deadline, unless ``failure`` is set.
+    public func advance(by duration: Duration) {
+        state.withLock { $0.runTimers(until: $0.time + max(duration, .zero)) }
+    }
+
+    deinit {
+        state.withLock { state in
+            state.outputs.finish()
+            for reader in state.leadershipReaders { reader.finish() }
+        }
+    }
+
+    public var outputs: RaftOutputs<Machine.Output> { state.withLock { $0.outputs.subscribe() } }
+
+    public var leadership: AsyncStream<RaftLeadership> {
+        AsyncStream(bufferingPolicy: .bufferingNewest(1)) { reader in
+            state.withLock { state in
+                reader.yield(state.leadership)
+                state.leadershipReaders.append(reader)
+            }
+        }
+    }
+
+    public func logTime() -> Duration { state.withLock { $0.time } }
+
+    public func read<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @Sendable (Machine) throws -> Value
+    ) async throws -> Value {
+        try body(try await presentMachine())
+    }
+
+    private func presentMachine() async throws(RaftError) -> Machine {
+        let (machine, failure) = state.withLock { ($0.machine, $0.failure) }
+        await delay()
+        if let failure { throw failure }
+        return machine
+    }
+
     /// The commands that were proposed so far, in order.
     var calls: [Call] { state.withLock { $0.calls } }
 
@@ -113,15 +189,16 @@ public final class TestCluster<Machine: StateMachine>: Replicated {
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
-        let results = state.withLock { $0.apply(batch: commands) }
+        let results = state.withLock { state in
+            defer { state.runTimers(until: state.time) }
+            return state.apply(batch: commands)
+        }
         await delay()
         return results
     }
 
     public func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer {
-        let (machine, failure) = state.withLock { ($0.machine, $0.failure) }
-        await delay()
-        if let failure { throw failure }
+        let machine = try await presentMachine()
         do { return try machine.answer(query) } catch { throw RaftError(refusal: error) }
     }
 

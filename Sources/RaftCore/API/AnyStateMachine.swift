@@ -27,6 +27,8 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
 
     public mutating func advance(to entry: EntryPosition) { machine.advance(to: entry) }
 
+    public var nextTimer: CommandTimer<[UInt8]>? { machine.encodedTimer }
+
     public func snapshot() throws -> (any SnapshotView)? { try machine.snapshot() }
 
     public mutating func restore(from source: SnapshotSource) throws { try machine.restore(from: source) }
@@ -48,6 +50,11 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
 }
 
 extension StateMachine {
+    /// The next timer with its encoded command. One that cannot be encoded is empty, and is refused when it is due.
+    fileprivate var encodedTimer: CommandTimer<[UInt8]>? {
+        nextTimer.map { CommandTimer(at: $0.deadline, (try? Self.encoded($0.command)) ?? []) }
+    }
+
     /// Applies an encoded command and returns its encoded output.
     fileprivate mutating func apply(encoded command: UnsafeRawBufferPointer) throws -> [UInt8] {
         var bytes: [UInt8] = []

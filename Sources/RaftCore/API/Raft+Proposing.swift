@@ -120,25 +120,13 @@ extension Raft: Replicated {
         // The commands of a wrapper are bytes, which another program may have encoded.
         guard !isWrapper else { return (payload, try check(payload)) }
         // This program has encoded the command, so it need not decode it. That would cost too much for each call.
-        try checkSize(of: payload)
+        try MachineRelease.checkSize(of: payload, atMost: maximumCommandBytes)
         return (payload, Machine.version(of: command))
-    }
-
-    private func checkSize(of payload: [UInt8]) throws(RaftError) {
-        let limit = maximumCommandBytes
-        guard payload.count <= limit else {
-            throw RaftError(.tooLarge, "a command of \(payload.count) bytes exceeds the limit of \(limit)")
-        }
     }
 
     /// Decodes a command on the caller's thread, so that the log never gets one that this node cannot decode (rule C9).
     /// - Returns: The version of the state machine that the command needs.
     func check(_ payload: [UInt8]) throws(RaftError) -> Int {
-        try checkSize(of: payload)
-        do {
-            return try payload.withUnsafeBytes { try release.versionOfCommand($0) }
-        } catch {
-            throw RaftError(.refused, "the command cannot be decoded: \(error)", outcome: .rejected)
-        }
+        try release.version(of: payload, atMost: maximumCommandBytes)
     }
 }

@@ -26,10 +26,10 @@ extension Raft {
     /// let total = try await raft.read { $0.total }
     /// ```
     ///
-    /// - Parameter guarantee: how fresh the copy must be. By default it has every command that was acknowledged before.
+    /// - Parameter guarantee: how fresh the copy must be. Without it, the read is linearizable.
     /// - Throws: `RaftError` as ``query(_:_:)`` does, or what `body` throws.
     public func read<Value: Sendable>(
-        _ guarantee: ReadGuarantee = .linearizable, _ body: @Sendable (Machine) throws -> Value
+        _ guarantee: ReadGuarantee, _ body: @Sendable (Machine) throws -> Value
     ) async throws -> Value {
         try body(try await machine(guarantee))
     }

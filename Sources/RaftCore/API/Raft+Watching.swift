@@ -6,7 +6,22 @@ private final class Overdue: Sendable {
     let flag = Atomic<Bool>(false)
 }
 
-extension Raft {
+extension Raft: RaftNode {
+    // MARK: Outputs and time
+
+    public var outputs: RaftOutputs<Machine.Output> {
+        unsafeDowncast(driver.applyQueue.outputs, to: OutputFeed<Machine.Output>.self).subscribe()
+    }
+
+    public func logTime() async throws(RaftError) -> Duration {
+        try await withCheckedContinuation { continuation in logTime { continuation.resume(returning: $0) } }.get()
+    }
+
+    /// Callback variant of ``logTime()``. The callback runs on the driver's queue and must not block.
+    package func logTime(completion: @escaping @Sendable (Result<Duration, RaftError>) -> Void) {
+        host.mailbox.post(.logTime(completion))
+    }
+
     // MARK: Status and metrics
 
     /// The present state of the node.

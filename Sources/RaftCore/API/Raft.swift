@@ -36,9 +36,10 @@ public final class Raft<Machine: StateMachine>: Sendable {
         let termination = Termination()
         let release = MachineRelease(of: machine)
         let recovered = opened.recovered
-        let engine = RaftEngine(
+        var engine = RaftEngine(
             options: startup.options, group: .first, hardState: opened.hardState, recovered: recovered,
             versions: release.versions, seed: environment.random())
+        engine.times.log.stampsAll = release.usesTime
         host = NodeHost(
             startup, engine, storage: opened.storage, storageQueue: storageQueue, transport: transport,
             environment: environment)

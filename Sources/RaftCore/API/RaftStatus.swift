@@ -237,6 +237,12 @@ public struct RaftLeadership: Hashable, Sendable {
     public var leader: LeaderHint?
     /// The role of the node itself.
     public var role: RaftRole
+
+    package init(term: Term, leader: LeaderHint?, role: RaftRole) {
+        self.term = term
+        self.leader = leader
+        self.role = role
+    }
 }
 
 extension RaftStatus: CustomStringConvertible {

@@ -15,6 +15,7 @@ extension MachineApplier {
     func applyEntries(_ batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
         precondition(batch.isEmpty || batch.firstIndex == state.applied.next, "entries are applied in order (C4)")
         defer { crashes.end() }
+        state.collectsOutputs = outputs.hasReaders
         guard !batch.isPlain || state.isWitness else {
             for position in 0..<batch.count {
                 try begin(.applying(batch.firstIndex + position))
@@ -83,6 +84,7 @@ extension MachineApplier {
                 try machine.apply(encoded: command) { output in
                     state.applied = index
                     if let call { keep(output, of: call) }
+                    if state.collectsOutputs { outputs.collect(output, at: index) }
                     if let proposal { succeed(proposal, output, at: index) }
                 }
             }

@@ -9,18 +9,20 @@ enum CommandInSession {
 
 // Client sessions (D§6.3, rule W4). Like the state machine, they are replicated state that only log entries change.
 extension MachineApplier {
-    /// Applies an entry that may have extensions: the leader's time or a session call.
+    /// Applies an entry that may have extensions: the log's time or a session call.
     func applyExtended(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
-        let kind = batch.kind(at: position)
-        guard kind == .session || kind == .command, let extensions = batch.extensions(at: position),
-            kind == .session || extensions.call != nil || extensions.forwarded != nil
-        else { return try applyEntry(position, of: batch, &waiters) }
-        if let call = extensions.forwarded { return try applyForwarded(call, at: position, of: batch, &waiters) }
+        guard batch.hasExtensions(at: position), let extensions = batch.extensions(at: position) else {
+            return try applyEntry(position, of: batch, &waiters)
+        }
         let index = batch.firstIndex + position
-        let proposal = takeProposal(position, of: batch, &waiters)
-        var expired = 0
-        if let time = extensions.leaderTime { expired += state.sessions.advance(to: time) }
+        var expired = extensions.leaderTime.map { state.sessions.advance(to: $0) } ?? 0
         defer { sessionsChanged(expired, at: index) }
+        let kind = batch.kind(at: position)
+        guard kind == .session || kind == .command && (extensions.call != nil || extensions.forwarded != nil) else {
+            return try applyEntry(position, of: batch, &waiters)
+        }
+        if let call = extensions.forwarded { return try applyForwarded(call, at: position, of: batch, &waiters) }
+        let proposal = takeProposal(position, of: batch, &waiters)
         advance(to: index)
         guard let call = extensions.call else {
             expired += carryOut(batch.sessionOrder(at: position), at: index, proposal)
@@ -47,7 +49,6 @@ extension MachineApplier {
         // No proposal waits for this entry. One may wait for an entry that this one has replaced.
         _ = takeProposal(position, of: batch, &waiters)
         advance(to: index)
-        state.record = nil
         let proposal = forwarded.take(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
         case .execute: try execute(position, of: batch, proposal, of: .member(call))

@@ -17,6 +17,8 @@ enum ApplyRequest: Sendable {
     case restored(Restoration, @Sendable (Restoration) -> Void)
     /// Halt before this snapshot, because the state machine could not read it, for this reason.
     case unreadable(Snapshot, String)
+    /// Pass the command of the state machine's timer to the closure, if it is due at this time of the log.
+    case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause in which the driver's queue did other work.
@@ -29,6 +31,8 @@ enum ApplyRequest: Sendable {
 protocol Applier: Job {
     /// The number of waiting requests. The driver limits it.
     var queuedCount: Int { get }
+    /// The `OutputFeed` with the outputs of the state machine.
+    var outputFeed: AnyObject { get }
     /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.
     func submit(_ order: ApplyRequest)
     /// Applies `batch` at once if the state machine is on the driver's queue and no other request waits. Otherwise
@@ -78,6 +82,9 @@ struct ApplierState {
     /// The last class of proposals that accepted outputs of this state machine.
     var proposalClass: ObjectIdentifier?
 
+    /// Whether the outputs of the present batch have readers.
+    var collectsOutputs = false
+
     /// The condition of the state machine.
     enum Condition {
         case working
@@ -104,10 +111,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     private let serialQueue: any SerialQueue
     private let storage: any LogStorage
     private let group: GroupID
-    /// The options of the node. Only the switches that `make prove` adds read them.
     let options: EngineOptions
     private let gate: ReadGate?
-    let gauge: SessionGauge
+    let gauge: AppliedGauge
     let pulse: LivenessCounters
     let tally: ProposalTally
     /// The calls whose commands this node has forwarded.
@@ -127,6 +133,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     let clock: @Sendable () -> UInt64
     let tracer: RaftTracer
     let report: @Sendable (Mail) -> Void
+    let outputs = OutputFeed<Output>()
     private let queue = WorkQueue<ApplyRequest>()
     /// The number of requests in `state.held`, for other threads.
     private let heldCount = Atomic<Int>(0)
@@ -143,7 +150,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         machine: Machine, applied: LogIndex, serialQueue: any SerialQueue, isInline: Bool, storage: any LogStorage,
         group: GroupID,
         options: EngineOptions = EngineOptions(), gate: ReadGate? = nil,
-        gauge: SessionGauge = SessionGauge(), pulse: LivenessCounters = LivenessCounters(),
+        gauge: AppliedGauge = AppliedGauge(), pulse: LivenessCounters = LivenessCounters(),
         tally: ProposalTally = ProposalTally(), forwarded: ForwardedCalls = ForwardedCalls(),
         crashes: CrashCounter = CrashCounter(), logEnd: LogIndex? = nil,
         clock: @escaping @Sendable () -> UInt64 = { 0 }, tracer: RaftTracer = .silent,
@@ -172,6 +179,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     var queuedCount: Int { queue.count + heldCount.load(ordering: .relaxed) }
 
+    var outputFeed: AnyObject { outputs }
+
     /// Queues a request. The driver limits the queue: it accepts no proposals and no reads while too many requests
     /// wait, and passes no entries in memory to a state machine that is far behind.
     func submit(_ order: ApplyRequest) {
@@ -181,7 +190,10 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     func run() {
         while let orders = queue.drain() {
-            if state.isDurable == nil { recoverDurableState() }
+            if state.isDurable == nil {
+                recoverDurableState()
+                showTimer()
+            }
             let heldBefore = state.held.count
             for order in orders { handle(order) }
             let held = state.held.count
@@ -198,7 +210,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         dropPassed(&waiters)
         do {
             try applyEntries(batch, &waiters)
-            if makeDurable() { return true }
+            if endBatch() { return true }
         } catch {
             stopApplying(error)
         }
@@ -247,6 +259,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             state.held = []
             // A node that stops while it restores a snapshot has not crashed.
             crashes.end()
+            outputs.finish()
             completion()
         case .apply(let through, _, let waiters) where !state.isPaused:
             // Merge this with the waiting request before it, if possible. The entries are read from storage later, so
@@ -282,15 +295,29 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 if let proposal = forwarded.take(result.serial, of: run) { answer(proposal, result) }
             }
         }
-        guard makeDurable() else { return }
+        outputs.publishGap()
+        guard endBatch() else { return }
         report(.input(.applied(through: state.applied)))
+    }
+
+    /// Makes the applied entries durable, and then shows their outputs and the next timer.
+    /// - Returns: false if the state machine has failed.
+    private func endBatch() -> Bool {
+        guard makeDurable() else { return false }
+        if state.collectsOutputs { outputs.publish() }
+        showTimer()
+        return true
+    }
+
+    private func showTimer() {
+        if release.usesTime { gauge.show(deadline: machine.nextTimer?.nanoseconds) }
     }
 
     private func drop(_ order: ApplyRequest) {
         switch order {
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
-        case .view, .restore, .restored, .unreadable, .beat, .goOn, .finish: break
+        case .view, .restore, .restored, .unreadable, .timer, .beat, .goOn, .finish: break
         }
     }
 
@@ -359,8 +386,11 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             state.isRestoring = true
             begin(MachineRestoration(snapshot, machine, crashes: crashes))
         case .restored(let restoration, let release): release(restoration)
+        case .timer(let time, let term, let propose):
+            if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
         case .unreadable, .beat, .goOn: break
         case .finish(let completion):
+            outputs.finish()
             completion()
         }
     }
@@ -373,6 +403,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             let reason = "storage failed: entries from \(state.applied.next) on could not be read: \(error)"
             return report(.failure(NodeFailure(reason, as: .storageFailed)))
         }
+        if state.collectsOutputs { outputs.publish() }
         report(.input(.applied(through: state.applied)))
         halt(before: state.applied.next, failed.reason)
         if let proposal = failed.proposal {
@@ -431,7 +462,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                     }
                 }
                 try applyEntries(pending(of: batch), &waiters)
-                guard makeDurable() else { break }
+                guard endBatch() else { break }
                 guard isInline, state.applied < index else { continue }
                 let now = clock()
                 if let began, now > began + Self.longestTurn {

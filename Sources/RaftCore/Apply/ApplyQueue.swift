@@ -10,15 +10,17 @@ import RaftTracing
 final class ApplyQueue {
     /// The lease, for the second check of reads (rule R4).
     let gate: ReadGate
-    let sessions = SessionGauge()
+    let gauge = AppliedGauge()
     /// The calls whose commands this node has forwarded. The applier ends them.
     let forwarded = ForwardedCalls()
     private let applier: any Applier
+    private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
     private let ownQueue: (any SerialQueue)?
     private let batchSize: Int
     /// The proposals that go to the applier together with their entries.
     @exclusivity(unchecked) var waiters = WaiterQueue()
+    @exclusivity(unchecked) var timer = TimerSchedule()
     /// The last entry that the state machine must apply.
     @exclusivity(unchecked) private(set) var dueThrough: LogIndex
     /// The last entry that was passed to the applier.
@@ -30,6 +32,7 @@ final class ApplyQueue {
         _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter, tracer: RaftTracer
     ) {
         let (environment, mailbox) = (host.environment, host.mailbox)
+        self.mailbox = mailbox
         gate = ReadGate(environment: environment)
         ownQueue = machine.isInline ? nil : environment.makeQueue(for: .machine)
         batchSize = engine.options.applyBatch
@@ -38,11 +41,14 @@ final class ApplyQueue {
         applier = MachineApplier(
             machine: machine, applied: engine.appliedIndex, serialQueue: ownQueue ?? environment.driverQueue,
             isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
-            gate: gate, gauge: sessions, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
+            gate: gate, gauge: gauge, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
             crashes: crashes,
             logEnd: engine.isVoter ? engine.log.damage?.lastIndex ?? engine.log.last.index : nil,
             clock: { environment.now().rawValue }, tracer: tracer, report: { mailbox.post($0) })
     }
+
+    /// The applier's `OutputFeed`. Any thread may use it.
+    var outputs: AnyObject { applier.outputFeed }
 
     /// The number of requests that wait for the applier.
     var count: Int { applier.queuedCount }
@@ -110,6 +116,19 @@ final class ApplyQueue {
         isBehind = false
         applier.run()
         return nil
+    }
+
+    /// Returns the time at which `runTimer` has something to do.
+    func nextTimer(_ engine: inout RaftEngine, at now: Instant) -> Instant {
+        engine.times.log.catchUp(withApplied: gauge.time)
+        return timer.next(gauge.deadline, &engine, at: now)
+    }
+
+    /// Has the command of the state machine's timer proposed, if it is due (rule K4).
+    func runTimer(_ engine: inout RaftEngine, at now: Instant) {
+        guard nextTimer(&engine, at: now) <= now else { return }
+        timer.begin()
+        submit(.timer(at: engine.logTime(at: now), engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }
 
     /// Ends the queue of the state machine. Any thread may call this.

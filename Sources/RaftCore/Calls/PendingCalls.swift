@@ -20,7 +20,6 @@ final class PendingCalls {
     @exclusivity(unchecked) private var lastRead = ReadID(rawValue: 0)
     /// All other calls, in the order of their arrival.
     @exclusivity(unchecked) private var administration: [(id: CallID, call: AdminCall)] = []
-    @exclusivity(unchecked) private var clock = LogClock()
     /// The error for new calls; nil while the node runs.
     @exclusivity(unchecked) private var refusal: RaftError?
     /// Whether the state machine still answers reads of any age. It does so after a failure, until the shutdown.
@@ -39,7 +38,7 @@ final class PendingCalls {
         NodeLoad(
             proposals: applyQueue.waiters.count + undecided.count + forwarder.count, reads: reads.count,
             machine: applyQueue.count,
-            bootstraps: administration.count { $0.call.code == .formation }, sessions: applyQueue.sessions.count)
+            bootstraps: administration.count { $0.call.code == .formation }, sessions: applyQueue.gauge.sessions)
     }
 
     /// The time at which calls may have waited too long; `distantFuture` if none can.
@@ -51,7 +50,7 @@ final class PendingCalls {
     /// engine has appended wait for the state machine.
     func propose(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         if let refusal { return fail(proposals[...], refusal) }
-        if proposals.contains(where: { $0.isSpecial || $0.version > 1 }) { prepare(&proposals, engine, at: now) }
+        if proposals.contains(where: { $0.isSpecial || $0.version > 1 }) { prepare(&proposals, &engine, at: now) }
         let room = max(0, limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine))
         if proposals.count > room {
             fail(proposals.dropFirst(room), .tooManyCalls)
@@ -73,10 +72,11 @@ final class PendingCalls {
         if let rejection { fail(proposals.dropFirst(count), errors.error(for: rejection, engine, at: now)) }
     }
 
-    /// Rejects the proposals that need another term or a later version (rule C9), and adds the leader's time to those
+    /// Rejects the proposals that need another term or a later version (rule C9), and adds the log's time to those
     /// of sessions.
-    private func prepare(_ proposals: inout [Proposal], _ engine: RaftEngine, at now: Instant) {
-        let time = clock.time(at: now, in: engine.term, applied: applyQueue.sessions.time)
+    private func prepare(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
+        engine.times.log.catchUp(withApplied: applyQueue.gauge.time)
+        let time = engine.logTime(at: now)
         proposals.removeAll { proposal in
             if let term = proposal.requiredTerm, term != engine.term {
                 tally.fail(proposal, .termChanged(from: term, to: engine.term))

@@ -21,6 +21,9 @@ extension Driver {
             case .entryMissing(let index): try snapshots.expectCover(of: index, engine)
             case .unproven(let read):
                 if let input = calls.admit(read, as: .linearizable, &engine, at: now) { step(input) }
+            case .timerEnded(let outcome):
+                applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
+            case .logTime(let completion): completion(.success(.nanoseconds(engine.logTime(at: now))))
             case .status(let completion): completion(status(at: now))
             case .metrics(let completion): completion(metrics(at: now))
             case .subscribe(let subscriber, let id):

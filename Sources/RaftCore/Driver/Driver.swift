@@ -97,7 +97,10 @@ package final class Driver: Job, @unchecked Sendable {
     /// Processes all input that has arrived, and carries out effects until none are left.
     private func turn() {
         observer.beginTurn(&engine)
+        let usesTime = engine.times.log.stampsAll
+        if usesTime { engine.times.log.catchUp(withApplied: applyQueue.gauge.time) }
         handleInput()
+        if usesTime { applyQueue.runTimer(&engine, at: now) }
         repeat {
             execute()
             // Send requests before waking the disk's thread, which may take this thread's core.
@@ -114,6 +117,7 @@ package final class Driver: Job, @unchecked Sendable {
         if phase != .stopped {
             host.endTurn(&engine, at: now)
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), host.storage.nextAlarm))
+            if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
         snapshots.closeUnused(&engine)
         applyQueue.gate.publish(engine.leaseEnd)

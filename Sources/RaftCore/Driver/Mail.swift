@@ -19,6 +19,9 @@ enum Mail: Sendable {
     /// This read could not run. Either the lease has ended, so that a quorum must confirm the read (rule R4), or the
     /// state machine has halted.
     case unproven(MachineRead)
+    /// The command of the state machine's timer has ended, or was not proposed.
+    indirect case timerEnded(TimerOutcome)
+    case logTime(@Sendable (Result<Duration, RaftError>) -> Void)
     case status(@Sendable (RaftStatus) -> Void)
     case metrics(@Sendable (RaftMetrics) -> Void)
     indirect case subscribe(Subscriber, id: UInt64)
@@ -34,6 +37,7 @@ enum Mail: Sendable {
         switch self {
         case .call(_, let call): call.completion(.failure(.shuttingDown))
         case .unproven(let read): read.fail(.shuttingDown)
+        case .logTime(let completion): completion(.failure(.shuttingDown))
         case .subscribe(let subscriber, _): subscriber.finish()
         case .stop(let completion): completion()
         default: break

@@ -1,41 +1,58 @@
 import RaftMembership
-import Synchronization
 
-/// The leaders' time, which entries of sessions carry. It continues from the last time in the log, at the pace of the
-/// present leader's clock. It stops without a leader, so that a session does not expire because of a long election.
-struct LogClock {
+/// The log's time in nanoseconds, as far as this node knows it (rule K3).
+///
+/// A leader advances it at the pace of its own clock, and stamps entries with it. Applying an entry never sets the time
+/// back, so a stamp that is too early only delays what is due. A stamp that is too late would end a lease early.
+package struct LogClock: Sendable {
+    /// Whether the state machine uses time. Otherwise only the entries of client sessions have a stamp.
+    package var stampsAll = false
+    /// The time of the last applied entry.
+    private var applied: UInt64 = 0
+    /// The time that the leader of `term` had at `since`, or before.
+    private var time: UInt64 = 0
     private var term = Term.zero
-    private var base: UInt64 = 0
     private var since = Instant.origin
 
-    /// Returns the leader's time.
-    /// - Parameters:
-    ///   - term: The term of the calling leader.
-    ///   - applied: The latest leader's time in the applied entries. Entries that are not applied yet may have a later
-    ///     time; the returned time then has no effect (see `SessionTable.advance`).
-    mutating func time(at now: Instant, in term: Term, applied: UInt64) -> UInt64 {
-        if term != self.term || applied > base + (now - since) {
-            self.term = term
-            base = max(applied, 1)
-            since = now
-        }
-        return min(base + (now - since), maximumWireValue - 1)
+    /// Begins the leadership of `term`.
+    /// - Parameter last: The term of the last entry. The time of another leader may be ahead of that entry's, by the
+    ///   length of an election that it has not counted.
+    mutating func lead(_ term: Term, after last: Term, at now: Instant) {
+        if self.term != last { time = 0 }
+        self.term = term
+        since = now
+    }
+
+    /// Advances a leader's time to `now`, and returns it.
+    /// - Parameter longest: The longest time since the last call that counts. During a longer pause, no client could
+    ///   renew its lease.
+    mutating func advance(to now: Instant, longest: UInt64) -> UInt64 {
+        let passed = now - since <= longest ? now - since : 0
+        time = min(max(time + passed, applied, 1), maximumWireValue - 1)
+        since = now
+        return time
+    }
+
+    /// Records the time in a heartbeat of the leader of `term`.
+    mutating func hear(_ time: UInt64, in term: Term, at now: Instant) {
+        if term != self.term || time > self.time { (self.time, self.term, since) = (time, term, now) }
+    }
+
+    mutating func catchUp(withApplied time: UInt64) { applied = time }
+
+    /// Returns an estimate of the leader's time. It stands still `longest` nanoseconds after the last news.
+    func estimate(at now: Instant, longest: UInt64) -> UInt64 {
+        time == 0 ? applied : max(time + min(now - since, longest), applied)
     }
 }
 
-/// The session counts that the applier reports to the driver. May be used from any thread.
-package final class SessionGauge: Sendable {
-    private let sessions = Atomic<Int>(0)
-    private let leaderTime = Atomic<UInt64>(0)
-
-    package init() {}
-
-    /// The number of open sessions.
-    package var count: Int { sessions.load(ordering: .relaxed) }
-    var time: UInt64 { leaderTime.load(ordering: .relaxed) }
-
-    func show(_ table: SessionTable) {
-        sessions.store(table.count, ordering: .relaxed)
-        leaderTime.store(table.time, ordering: .relaxed)
+extension RaftEngine {
+    /// Returns the log's time: on a leader the stamp that an entry gets now, on another node an estimate.
+    mutating func logTime(at now: Instant) -> UInt64 {
+        guard role == .leader else { return times.log.estimate(at: now, longest: options.heartbeatInterval) }
+        return times.log.advance(to: now, longest: options.electionTimeout.upperBound)
     }
+
+    /// The stamp for a leader's entries and heartbeats; nil if the state machine does not use time.
+    mutating func stamp() -> UInt64? { times.log.stampsAll && role == .leader ? logTime(at: now) : nil }
 }

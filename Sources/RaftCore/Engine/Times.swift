@@ -174,6 +174,7 @@ package struct Times: Sendable {
     /// The times when the requests of the last campaigns were sent, oldest first (rule P10).
     var campaigns: [Instant] = []
     var succession = Succession()
+    package var log = LogClock()
 
     init(seed: UInt64) { random = RandomNumbers(seed: seed) }
 

@@ -3,6 +3,8 @@ package import RaftMembership
 /// The highest version that a release of a state machine knows, and the version of each command.
 package struct MachineRelease: Sendable {
     package let version: Int
+    /// Whether entries need the log's time (rule K3).
+    package private(set) var usesTime = false
     private var name = ""
     /// Decodes a command, and returns the version that it needs (rule C9).
     package let versionOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> Int
@@ -18,6 +20,7 @@ package struct MachineRelease: Sendable {
             return
         }
         self = MachineRelease(version: Machine.version) { try Machine.version(ofEncoded: $0) }
+        usesTime = Machine.usesTime
         var scalars = Machine.name.unicodeScalars
         while String(scalars).utf8.count > MembershipCodec.maximumNameBytes { scalars.removeLast() }
         name = String(scalars)
@@ -25,6 +28,23 @@ package struct MachineRelease: Sendable {
 
     /// The versions that this release knows, with the name of the state machine.
     package var versions: Versions { Versions(machine: version, name: name) }
+
+    /// Returns the version that an encoded command needs.
+    /// - Throws: `RaftError` if the command has more than `limit` bytes, or cannot be decoded.
+    func version(of payload: [UInt8], atMost limit: Int) throws(RaftError) -> Int {
+        try Self.checkSize(of: payload, atMost: limit)
+        do {
+            return try payload.withUnsafeBytes { try versionOfCommand($0) }
+        } catch {
+            throw RaftError(.refused, "the command cannot be decoded: \(error)", outcome: .rejected)
+        }
+    }
+
+    static func checkSize(of payload: [UInt8], atMost limit: Int) throws(RaftError) {
+        guard payload.count <= limit else {
+            throw RaftError(.tooLarge, "a command of \(payload.count) bytes exceeds the limit of \(limit)")
+        }
+    }
 
     /// Returns the reason why this release cannot apply the entries of this configuration; nil if it can (rule C10).
     func obstacle(to membership: Membership) -> String? {

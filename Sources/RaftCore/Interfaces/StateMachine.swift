@@ -54,6 +54,19 @@ public protocol StateMachine: Sendable {
     /// the version of a command stores `entry`.
     mutating func advance(to entry: EntryPosition)
 
+    // MARK: Time
+
+    /// Whether every entry has the log's time, which ``advance(to:)`` receives (rule K3). Default: false.
+    ///
+    /// A later ``version`` of a state machine can begin to use time.
+    static var usesTime: Bool { get }
+
+    /// The command that the leader proposes when the log's time has reached a deadline (rule K4). Default: nil.
+    ///
+    /// Needs ``usesTime``. It is read after each batch of commands, so it must be fast. The command may come late, or
+    /// twice: let ``apply(_:)`` decide from the entry's time what is due.
+    var nextTimer: CommandTimer<Command>? { get }
+
     // MARK: Versions
 
     /// The name that tells this state machine from others. Default: the name of its type, without the module.
@@ -150,6 +163,8 @@ public protocol StateMachine: Sendable {
 
 extension StateMachine {
     public static var name: String { String(describing: Self.self) }
+    public static var usesTime: Bool { false }
+    public var nextTimer: CommandTimer<Command>? { nil }
     public static var version: Int { 1 }
     public static func version(of command: Command) -> Int { 1 }
     public mutating func advance(to entry: EntryPosition) {}
@@ -220,10 +235,10 @@ public struct EntryPosition: Hashable, Sendable {
     public let version: Int
     private let nanoseconds: UInt64
 
-    /// The latest leader's time in the log up to this entry, on a clock that never runs backwards and has an arbitrary
-    /// origin.
+    /// The log's time when the leader appended the entry (rule K3).
     ///
-    /// Zero until the log contains an entry of a client session: only those carry a time.
+    /// It begins at zero, never goes back, and never runs faster than real time, apart from the drift of clocks. It
+    /// stands still while there is no leader. Without ``StateMachine/usesTime`` only client sessions advance it.
     public var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
     /// Creates a position for tests of a state machine.
@@ -235,6 +250,26 @@ public struct EntryPosition: Hashable, Sendable {
         self.index = index
         self.nanoseconds = nanoseconds
         self.version = version
+    }
+}
+
+/// A command that becomes due at a deadline in the log's time (rule K4).
+public struct CommandTimer<Command: Sendable>: Sendable {
+    /// The ``EntryPosition/time`` from which on the command is proposed.
+    public var deadline: Duration
+    /// The command that the leader proposes.
+    public var command: Command
+
+    public init(at deadline: Duration, _ command: Command) {
+        self.deadline = deadline
+        self.command = command
+    }
+}
+
+extension CommandTimer {
+    /// The deadline in nanoseconds, rounded up so that the command's entry is not before it.
+    package var nanoseconds: UInt64 {
+        UInt64(clamping: (min(deadline, .seconds(Int64.max)).attoseconds + 999_999_999) / 1_000_000_000)
     }
 }
 

@@ -7,10 +7,14 @@ package struct EntryBatchBuilder: Sendable {
     private var bytes: [UInt8] = []
     private var offsets: [UInt32] = []
     private var isPlain = true
+    private var time: UInt64?
 
-    package init(firstIndex: LogIndex, capacity: Int = 0, count: Int = 0) {
+    /// - Parameter time: The log's time for all entries (rule K3). Only the first one carries it: an entry without a
+    ///   stamp has the time of the entry before it.
+    package init(firstIndex: LogIndex, capacity: Int = 0, count: Int = 0, time: UInt64? = nil) {
         self.firstIndex = firstIndex
-        bytes.reserveCapacity(capacity)
+        self.time = time
+        bytes.reserveCapacity(time == nil ? capacity : capacity + EntryExtensions.timeBytes)
         offsets.reserveCapacity(count + 1)
         offsets.append(0)
     }
@@ -21,7 +25,16 @@ package struct EntryBatchBuilder: Sendable {
 
     /// Appends an entry at `nextIndex`.
     package mutating func append(_ kind: EntryKind, term: Term, extensions: [UInt8] = [], payload: [UInt8]) {
+        if time != nil { return appendWithTime(kind, term: term, extensions: extensions, payload: payload) }
         append(kind, flags: 0, term: term, extensions: extensions, payload: payload)
+    }
+
+    @inline(never)
+    private mutating func appendWithTime(_ kind: EntryKind, term: Term, extensions: [UInt8], payload: [UInt8]) {
+        // This node has encoded them, so it can decode them.
+        var stamped = extensions.withUnsafeBytes { try? EntryExtensions($0) } ?? EntryExtensions()
+        stamped.leaderTime = time.take()
+        append(kind, flags: 0, term: term, extensions: stamped.encode(), payload: payload)
     }
 
     /// Appends an entry of which only kind, term and index are kept (rule X2).

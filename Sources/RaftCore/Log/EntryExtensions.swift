@@ -6,14 +6,14 @@ import RaftMembership
 /// | tag | bytes | extension |
 /// |---|---|---|
 /// | `81` | 32 | session call: session index (8) and number (8), serial (8), lowest serial without result (8) |
-/// | `82` | 8 | the leader's time in nanoseconds |
+/// | `82` | 8 | the log's time in nanoseconds |
 /// | `83` | 40 | forwarded call: member (8, 8), start counter (8), serial (8), lowest serial without result (8) |
 ///
 /// An extension whose tag has the highest bit set changes the effect of the entry. A node that does not know it must
 /// not apply the entry, and stops as for an unknown kind (rule L13). Other unknown extensions are ignored.
 package struct EntryExtensions: Hashable, Sendable {
     package var call: SessionCall?
-    /// The leader's time in nanoseconds, on a clock that all leaders continue and that never runs backwards.
+    /// The log's time in nanoseconds, for this entry and those after it that have none (rule K3).
     package var leaderTime: UInt64?
     /// The member that forwarded the command, and the number of the command there (rule W6).
     package var forwarded: ForwardedCall?
@@ -24,13 +24,15 @@ package struct EntryExtensions: Hashable, Sendable {
         self.forwarded = forwarded
     }
 
+    /// The size of the extension with the time.
+    static let timeBytes = 11
     private static let callTag: UInt8 = 0x81
     private static let timeTag: UInt8 = 0x82
     private static let forwardedTag: UInt8 = 0x83
     private static let mandatory: UInt8 = 0x80
 
     package func encode() -> [UInt8] {
-        var writer = ByteWriter(capacity: 46)
+        var writer = ByteWriter(capacity: 54)
         if let call {
             writer.write(Self.callTag)
             writer.write(UInt16(32))
@@ -92,6 +94,10 @@ package struct EntryExtensions: Hashable, Sendable {
 }
 
 extension EntryBatch {
+    func hasExtensions(at position: Int) -> Bool {
+        withUnsafeBytes(ofEntryAt: position) { $0.loadUnaligned(fromByteOffset: 24, as: UInt32.self) != 0 }
+    }
+
     /// Returns the extensions of the entry at `position`; nil if they cannot be read.
     package func extensions(at position: Int) -> EntryExtensions? {
         withUnsafeBytes(ofEntryAt: position) { raw in try? Self.extensions(of: raw) }

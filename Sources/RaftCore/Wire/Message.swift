@@ -177,6 +177,8 @@ package struct Heartbeat: Hashable, Sendable {
     package var round: UInt64
     /// The reason why the leader would drop commands that the peer forwards; nil if it would append them (rule W9).
     package var obstacle: ForwardingObstacle?
+    /// The log's time; nil if the state machine does not use time (rule K3).
+    package var time: UInt64?
 }
 
 /// The reason why a leader appends no commands that a member forwards. The raw value is the byte in a heartbeat.

@@ -92,7 +92,8 @@ package enum MessageCodec {
             writer.write(message.previous)
             writer.write(message.leaderCommit.rawValue)
             writer.write(message.round)
-            if let obstacle = message.obstacle { writer.write(obstacle.rawValue) }
+            if message.obstacle != nil || message.time != nil { writer.write(message.obstacle?.rawValue ?? 0) }
+            if let time = message.time { writer.write(time) }
         case .heartbeatReply(let message):
             begin(6)
             writer.write(message.term.rawValue)
@@ -268,8 +269,12 @@ package enum MessageCodec {
                 term: try readTerm(&reader), stream: try reader.read(), previous: try readID(&reader),
                 leaderCommit: try readIndex(&reader), round: try reader.read())
             if reader.remaining > 0 {
-                heartbeat.obstacle = ForwardingObstacle(rawValue: try reader.read())
-                if heartbeat.obstacle == nil { throw WireError.outOfBounds(reader.offset - 1) }
+                let obstacle: UInt8 = try reader.read()
+                heartbeat.obstacle = ForwardingObstacle(rawValue: obstacle)
+                guard heartbeat.obstacle != nil || obstacle == 0 && reader.remaining > 0 else {
+                    throw WireError.outOfBounds(reader.offset - 1)
+                }
+                if reader.remaining > 0 { heartbeat.time = try reader.readBounded() }
             }
             return .heartbeat(heartbeat)
         case 6:

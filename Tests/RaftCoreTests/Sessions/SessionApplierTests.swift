@@ -21,7 +21,7 @@ struct Adder: StateMachine, Codable {
 /// An applier with its log, which the test runs step by step.
 final class SessionBench<Machine: StateMachine> {
     let applier: MachineApplier<Machine, Machine.Output>
-    let gauge = SessionGauge()
+    let gauge = AppliedGauge()
     let forwarded = ForwardedCalls()
     private let lost = DriverBench.Outcomes<String>()
     private(set) var log: [EntryBatch] = []
@@ -147,10 +147,10 @@ struct SessionApplierTests {
     func repeated() throws {
         let bench = SessionBench(Adder())
         let session = bench.open()
-        #expect(bench.gauge.count == 0)
+        #expect(bench.gauge.sessions == 0)
         let first = try #require(try bench.propose(5, call(1, session))?.get())
         #expect(first.output == 5 && first.index == 2)
-        #expect(bench.gauge.count == 1)
+        #expect(bench.gauge.sessions == 1)
         _ = try bench.propose(1, nil)
         let again = try #require(try bench.propose(5, call(1, session))?.get())
         #expect(again.output == 5 && again.index == 2)
@@ -180,7 +180,7 @@ struct SessionApplierTests {
             #expect(error.code == .sessionExpired && error.outcome == .rejected)
         }
         #expect(try bench.look().total == 5)
-        #expect(bench.gauge.count == 0)
+        #expect(bench.gauge.sessions == 0)
     }
 
     @Test("If all sessions are in use, a new one is refused as overloaded, and none expires (W4)")
@@ -195,7 +195,7 @@ struct SessionApplierTests {
         #expect(error.code == .overloaded && error.outcome == .rejected)
         #expect(try bench.propose(5, call(1, session.id), at: 1_000_000)?.get().output == 5)
         #expect(try bench.openWaiting(limits, at: 9_000_000)?.get() != nil)
-        #expect(bench.gauge.count == 1)
+        #expect(bench.gauge.sessions == 1)
     }
 
     @Test("Sessions survive a snapshot, and are restored with the state machine (W4, S2)")
@@ -208,7 +208,7 @@ struct SessionApplierTests {
 
         let other = SessionBench(Adder())
         try other.install(view, log: Array(bench.log.prefix(2)))
-        #expect(other.gauge.count == 1)
+        #expect(other.gauge.sessions == 1)
         #expect(try other.propose(5, call(1, session))?.get().output == 5)
         #expect(try other.propose(7, call(2, session))?.get().output == 12)
         #expect(try other.look().applied == 2)

@@ -236,18 +236,6 @@ struct SessionTableTests {
         #expect(error?.code == .tooNew)
     }
 
-    @Test("Each leader continues the log's time with its own clock, and it never decreases")
-    func clock() {
-        var clock = LogClock()
-        #expect(clock.time(at: Instant(rawValue: 500), in: 3, applied: 0) == 1)
-        #expect(clock.time(at: Instant(rawValue: 700), in: 3, applied: 1) == 201)
-        // Another node led in between and came further.
-        #expect(clock.time(at: Instant(rawValue: 9000), in: 5, applied: 300) == 300)
-        #expect(clock.time(at: Instant(rawValue: 9050), in: 5, applied: 300) == 350)
-        #expect(clock.time(at: Instant(rawValue: 9060), in: 5, applied: 1000) == 1000)
-        #expect(clock.time(at: Instant(rawValue: 9000), in: 5, applied: 1000) == 1000)
-    }
-
     @Test("The limits before the first session are the same in every release, because they decide what is kept (W4)")
     func firstLimits() {
         let limits = SessionTable().limits

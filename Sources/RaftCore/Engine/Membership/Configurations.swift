@@ -113,8 +113,8 @@ extension RaftEngine {
     }
 
     /// Returns a configuration as the next entry of the log.
-    func entry(of membership: Membership, in cluster: ClusterID) -> EntryBatch {
-        var builder = EntryBatchBuilder(firstIndex: log.last.index.next)
+    mutating func entry(of membership: Membership, in cluster: ClusterID) -> EntryBatch {
+        var builder = EntryBatchBuilder(firstIndex: log.last.index.next, time: stamp())
         let payload = MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership))
         builder.append(.configuration, term: term, payload: payload)
         return builder.finish()

@@ -23,6 +23,8 @@ extension RaftEngine {
         // a pause are skipped.
         let missed = (now - times.heartbeat) / options.heartbeatInterval
         times.heartbeat = times.heartbeat + (missed + 1) * options.heartbeatInterval
+        // Without this, a quiet time would look like a pause of this node (rule K3).
+        _ = logTime(at: now)
         endDepartures()
         startReadRound()
         advanceMembership()
@@ -61,7 +63,7 @@ extension RaftEngine {
             .heartbeat(
                 Heartbeat(
                     term: term, stream: peers[slot].stream, previous: previous, leaderCommit: commit, round: readRound,
-                    obstacle: obstacleToForwarding(by: slot))),
+                    obstacle: obstacleToForwarding(by: slot), time: stamp())),
             to: peer)
     }
 

@@ -7,13 +7,14 @@ extension RaftEngine {
     /// C8).
     mutating func lead() {
         leadership = Leadership(termStart: log.last.index.next)
+        times.log.lead(term, after: log.last.term, at: now)
         alignProgress()
         appendNoOp()
         startReadRound()
     }
 
     private mutating func appendNoOp() {
-        var builder = EntryBatchBuilder(firstIndex: log.last.index.next)
+        var builder = EntryBatchBuilder(firstIndex: log.last.index.next, time: stamp())
         builder.append(.noOp, term: term, payload: [])
         append(builder.finish())
     }
@@ -56,7 +57,8 @@ extension RaftEngine {
 
     /// Appends commands that together have `bytes` bytes.
     mutating func append(_ commands: ArraySlice<some ProposedEntry>, bytes: Int) {
-        var builder = EntryBatchBuilder(firstIndex: log.last.index.next, capacity: bytes, count: commands.count)
+        var builder = EntryBatchBuilder(
+            firstIndex: log.last.index.next, capacity: bytes, count: commands.count, time: stamp())
         for command in commands { command.append(to: &builder, term: term) }
         append(builder.finish())
     }

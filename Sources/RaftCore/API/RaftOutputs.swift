@@ -1,0 +1,51 @@
+public import RaftMembership
+
+/// An element of ``RaftOutputs``.
+public enum OutputEvent<Output: Sendable>: Sendable {
+    /// The node has applied the command at this index, with this output. Reads see its effects.
+    case output(Output, at: LogIndex)
+    /// Outputs are missing here, because the reader was too slow or the node has installed a snapshot. Read the state
+    /// again.
+    case gap
+}
+
+extension OutputEvent: Equatable where Output: Equatable {}
+
+/// The outputs of the commands that one node applies, in the order of the log. Refused commands have none.
+///
+/// The sequence begins when you get it from ``RaftNode/outputs``, and ends when the node is shut down or the task is
+/// cancelled. To follow a state, get the sequence, read the state, and then iterate. The first outputs may be those of
+/// commands that the read has already seen.
+///
+/// A reader that is more than 16,384 outputs behind gets a ``OutputEvent/gap``, so it never delays the node. Iterate
+/// over a sequence only once.
+public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
+    /// Returns the next events, which are at least one; nil at the end.
+    private let nextBatch: @Sendable () async -> [OutputEvent<Output>]?
+
+    init(nextBatch: @escaping @Sendable () async -> [OutputEvent<Output>]?) { self.nextBatch = nextBatch }
+
+    public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(nextBatch: nextBatch) }
+
+    /// The iterator over outputs.
+    public struct AsyncIterator: AsyncIteratorProtocol {
+        fileprivate let nextBatch: @Sendable () async -> [OutputEvent<Output>]?
+        fileprivate var batch: ArraySlice<OutputEvent<Output>> = []
+
+        public mutating func next() async -> OutputEvent<Output>? {
+            if batch.isEmpty { batch = ArraySlice(await nextBatch() ?? []) }
+            defer { if batch.isEmpty { batch = [] } }
+            return batch.popFirst()
+        }
+    }
+
+    /// Returns these outputs in another type. An output that cannot be converted becomes a gap.
+    package func converted<Other>(by convert: @escaping @Sendable (Output) throws -> Other) -> RaftOutputs<Other> {
+        RaftOutputs<Other> {
+            await nextBatch()?.map { event in
+                guard case .output(let output, let index) = event else { return .gap }
+                do { return .output(try convert(output), at: index) } catch { return .gap }
+            }
+        }
+    }
+}

@@ -1,0 +1,25 @@
+import Synchronization
+
+/// The values of the applied state that the driver needs. The applier writes them before it reports its progress. May
+/// be used from any thread.
+package final class AppliedGauge: Sendable {
+    private let sessionCount = Atomic<Int>(0)
+    private let logTime = Atomic<UInt64>(0)
+    private let timerDeadline = Atomic<UInt64>(.max)
+
+    package init() {}
+
+    /// The number of open client sessions.
+    package var sessions: Int { sessionCount.load(ordering: .relaxed) }
+    /// The log's time at the last applied entry.
+    var time: UInt64 { logTime.load(ordering: .relaxed) }
+    /// The deadline of the state machine's next timer, in the log's time; the largest number if it has none.
+    var deadline: UInt64 { timerDeadline.load(ordering: .relaxed) }
+
+    func show(_ table: SessionTable) {
+        sessionCount.store(table.count, ordering: .relaxed)
+        logTime.store(table.time, ordering: .relaxed)
+    }
+
+    func show(deadline: UInt64?) { timerDeadline.store(deadline ?? .max, ordering: .relaxed) }
+}

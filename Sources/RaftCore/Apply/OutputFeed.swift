@@ -1,0 +1,155 @@
+import DequeModule
+import RaftMembership
+import Synchronization
+
+/// The outputs of a state machine, on their way to any number of readers. Any thread may use it.
+///
+/// All readers share one bounded buffer of batches, so a command costs the same with one reader and with a thousand. A
+/// batch is freed when every reader has taken it.
+package final class OutputFeed<Output: Sendable>: Sendable {
+    private typealias Batch = [OutputEvent<Output>]
+
+    private struct State {
+        var batches: Deque<(events: Batch, unread: Int)> = []
+        /// The number of the first batch in the buffer.
+        var first = 0
+        /// The number of events in the buffer.
+        var count = 0
+        var readers = 0
+        var lastWait = 0
+        /// The readers that have taken all batches. They are resumed in this order.
+        var waiting: [(id: Int, continuation: CheckedContinuation<Void, Never>)] = []
+        var isFinished = false
+
+        var end: Int { first + batches.count }
+
+        /// Marks batches as taken by one reader, and frees what is not needed any more or does not fit.
+        mutating func release(_ numbers: Range<Int>, limit: Int) {
+            for number in numbers.clamped(to: first..<end) { batches[number - first].unread -= 1 }
+            while let oldest = batches.first, oldest.unread == 0 || count > limit && batches.count > 1 {
+                count -= batches.removeFirst().events.count
+                first += 1
+            }
+        }
+    }
+
+    /// The number of outputs by which a reader may be behind.
+    package static var capacity: Int { 16_384 }
+
+    private let state = Mutex(State())
+    private let isRead = Atomic<Bool>(false)
+    /// The outputs since the last `publish`. Only the owner of the state machine uses them, from one thread at a time.
+    @exclusivity(unchecked) nonisolated(unsafe) private var collected: Batch = []
+
+    package init() {}
+
+    // MARK: Writing
+
+    package var hasReaders: Bool { isRead.load(ordering: .relaxed) }
+
+    package func collect(_ output: Output, at index: LogIndex) { collected.append(.output(output, at: index)) }
+
+    /// Passes the collected outputs to the readers.
+    package func publish() {
+        guard !collected.isEmpty else { return }
+        let batch = collected
+        collected = []
+        wake { state in
+            state.batches.append((batch, state.readers))
+            state.count += batch.count
+            state.release(0..<0, limit: Self.capacity)
+        }
+    }
+
+    /// Tells the readers that the state has changed without outputs.
+    package func publishGap() {
+        collected.append(.gap)
+        publish()
+    }
+
+    /// Ends the sequences of all readers, after the outputs that they have not taken yet.
+    package func finish() { wake { $0.isFinished = true } }
+
+    private func wake(after change: (inout State) -> Void) {
+        let waiting = state.withLock { state in
+            change(&state)
+            defer { state.waiting = [] }
+            return state.waiting
+        }
+        for reader in waiting { reader.continuation.resume() }
+    }
+
+    // MARK: Reading
+
+    /// Returns the sequence of the outputs that are published from now on.
+    package func subscribe() -> RaftOutputs<Output> {
+        let reader = Reader(self)
+        return RaftOutputs { await reader.next() }
+    }
+
+    /// `@unchecked Sendable`: the feed's lock protects `position`.
+    private final class Reader: @unchecked Sendable {
+        private let feed: OutputFeed
+        /// The number of the next batch.
+        private var position: Int
+
+        init(_ feed: OutputFeed) {
+            self.feed = feed
+            position = feed.state.withLock { state in
+                state.readers += 1
+                feed.isRead.store(true, ordering: .relaxed)
+                return state.end
+            }
+        }
+
+        deinit {
+            feed.state.withLock { state in
+                state.release(position..<state.end, limit: OutputFeed.capacity)
+                state.readers -= 1
+                feed.isRead.store(state.readers > 0, ordering: .relaxed)
+            }
+        }
+
+        /// Returns the next batch; nil after the last one, or when the task is cancelled.
+        func next() async -> Batch? {
+            while !Task.isCancelled {
+                let (batch, isFinished, id) = feed.state.withLock { state in
+                    state.lastWait += 1
+                    return (take(from: &state), state.isFinished, state.lastWait)
+                }
+                if batch != nil || isFinished { return batch }
+                await wait(as: id)
+            }
+            return nil
+        }
+
+        private func take(from state: inout State) -> Batch? {
+            guard position < state.end else { return nil }
+            // After a gap the reader reads the state again, which has the effects of all batches in the buffer.
+            let isLate = position < state.first
+            let batch = isLate ? [.gap] : state.batches[position - state.first].events
+            let taken = position..<(isLate ? state.end : position + 1)
+            position = taken.upperBound
+            state.release(taken, limit: OutputFeed.capacity)
+            return batch
+        }
+
+        private func wait(as id: Int) async {
+            await withTaskCancellationHandler {
+                await withCheckedContinuation { continuation in
+                    let waits = feed.state.withLock { state in
+                        guard position == state.end, !state.isFinished, !Task.isCancelled else { return false }
+                        state.waiting.append((id, continuation))
+                        return true
+                    }
+                    if !waits { continuation.resume() }
+                }
+            } onCancel: {
+                let cancelled = feed.state.withLock { state in
+                    state.waiting.firstIndex { $0.id == id }.map { state.waiting.remove(at: $0) }
+                }
+                cancelled?.continuation.resume()
+            }
+        }
+    }
+}

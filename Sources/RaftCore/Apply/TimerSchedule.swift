@@ -1,0 +1,75 @@
+import RaftMembership
+import RaftTracing
+
+/// The end of one attempt to run the timer of a state machine.
+struct TimerOutcome: Sendable {
+    /// The deadline for which a command was proposed; nil if the timer was not due any more.
+    var deadline: UInt64?
+    /// The reason why the command had no effect.
+    var error: RaftError?
+}
+
+/// The decision when a leader proposes the command of its state machine's timer (rule K4).
+struct TimerSchedule {
+    /// The number of commands in a row that may leave the deadline as it is, before the timer is slowed down.
+    static let fastRepeats = 100
+
+    /// Whether a command is on its way.
+    private var isRunning = false
+    private var notBefore = Instant.origin
+    private var lastDeadline: UInt64?
+    /// The number of commands that were proposed for `lastDeadline`.
+    private var repeats = 0
+
+    /// Returns the time of the next command on this node's clock; `distantFuture` if there is none to propose.
+    /// - Parameter deadline: The deadline of the state machine, in the log's time.
+    func next(_ deadline: UInt64, _ engine: inout RaftEngine, at now: Instant) -> Instant {
+        // Entries of earlier terms that are not applied yet may end the timer.
+        guard deadline != .max, !isRunning, engine.role == .leader, engine.halt == nil, !engine.hasFailed,
+            engine.appliedIndex >= engine.leadership.termStart
+        else { return .distantFuture }
+        let due = now + (deadline - min(deadline, engine.logTime(at: now)))
+        return deadline == lastDeadline ? max(due, notBefore) : due
+    }
+
+    mutating func begin() { isRunning = true }
+
+    mutating func end(_ outcome: TimerOutcome, _ options: EngineOptions, tracer: RaftTracer, at now: Instant) {
+        isRunning = false
+        guard let deadline = outcome.deadline else { return }
+        repeats = deadline == lastDeadline ? repeats + 1 : 1
+        lastDeadline = deadline
+        notBefore = outcome.error == nil ? now : now + options.heartbeatInterval
+        guard repeats >= Self.fastRepeats else { return }
+        notBefore = now + max(options.electionTimeout.upperBound, 1_000_000_000)
+        guard repeats == Self.fastRepeats else { return }
+        let reason = outcome.error?.message ?? "`apply` must move `nextTimer` on when its deadline has passed"
+        tracer.warning(
+            .timerStuck,
+            "\(repeats) commands left the deadline of the timer as it was, so it is slowed down: \(reason)",
+            fields: [.count(repeats), .reason(reason)])
+    }
+}
+
+extension MachineApplier {
+    /// Returns the proposal for the state machine's timer if it is due at `time`. Otherwise it reports the outcome.
+    func timerProposal(at time: UInt64, in term: Term) -> Proposal? {
+        guard state.condition == .working, let timer = machine.nextTimer, timer.nanoseconds <= time else {
+            report(.timerEnded(TimerOutcome()))
+            return nil
+        }
+        let end = { @Sendable [report, deadline = timer.nanoseconds] (error: RaftError?) in
+            report(.timerEnded(TimerOutcome(deadline: deadline, error: error)))
+        }
+        do {
+            let payload = try Machine.payload(of: timer.command)
+            let version = try release.version(of: payload, atMost: options.maximumCommandBytes)
+            return CallbackProposal<Output>(payload: payload, version: version, requiredTerm: term) {
+                if case .failure(let error) = $0 { end(error) } else { end(nil) }
+            }
+        } catch {
+            end(error)
+            return nil
+        }
+    }
+}
