@@ -17,7 +17,7 @@
 /// | `04` | `Float` | 4 bytes, its bit pattern |
 /// | `05` | `Double` | 8 bytes, its bit pattern |
 /// | `06` | `String` | length, UTF-8 |
-/// | `07` | `[UInt8]` | length, bytes |
+/// | `07` | `[UInt8]`, and Foundation's `Data` | length, bytes |
 /// | `08` | sequence: what an unkeyed container holds | 4 bytes length of the rest, the values one after another |
 /// | `09` | fields: a keyed container | 4 bytes length of the rest, then for each field: length, name, value |
 /// | `10`…`14` | an integer of any type, zero or above | 1, 2, 4, 8 or 16 bytes, as few as hold it |

@@ -13,7 +13,9 @@ final class BinaryDecodingContext {
 
     private func decodeIndirectly<Value: Decodable>(_ type: Value.Type, at offset: Int, depth: Int) throws -> Value {
         try checkDepth(depth)
-        if try source.byte(at: offset) == BinaryTag.some {
+        let tag = try source.byte(at: offset)
+        if tag == BinaryTag.bytes, let data = try FoundationData.read(type, from: source, at: offset) { return data }
+        if tag == BinaryTag.some {
             guard let optional = type as? any DecodableOptional.Type else {
                 throw BinaryCodingError.mismatch(type, tag: BinaryTag.some, at: offset)
             }

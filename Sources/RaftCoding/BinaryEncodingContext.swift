@@ -77,6 +77,9 @@ final class BinaryEncodingContext {
             open(.sequence, at: level)
             try value.encodeEntries(into: self)
             try sortEntries(from: frame.start + BinaryTag.containerHeader, valuesPerEntry: valuesPerEntry)
+        } else if let data = FoundationData.bytes(of: value) {
+            open(.single, at: level)
+            try element(at: level) { try data.append(to: &bytes) }
         } else {
             try value.encode(to: BinaryEncoder(context: self, level: level))
         }

@@ -1,4 +1,27 @@
-// Types of the standard library whose own `encode(to:)` is not enough: sets, dictionaries and optionals.
+// Types whose own `encode(to:)` is not enough: sets, dictionaries, optionals, and Foundation's `Data`.
+
+/// Foundation's `Data`, which has the format of `[UInt8]` here. By itself it would encode each byte as an integer.
+enum FoundationData {
+    /// The type; nil in a program without Foundation. It is found by its mangled name, so that this module need not
+    /// link Foundation, and other types pay for one comparison and not for a cast.
+    private static let type = _typeByName("20FoundationEssentials4DataV")
+
+    /// Returns the bytes of `value`; nil if it is not a `Data`.
+    @inline(__always)
+    static func bytes<Value>(of value: Value) -> [UInt8]? {
+        guard Value.self == type, let data = value as? any Sequence<UInt8> else { return nil }
+        return Array(data)
+    }
+
+    /// Returns the value at `offset`; nil if `Value` is not `Data`.
+    static func read<Value>(_: Value.Type, from source: BinarySource, at offset: Int) throws -> Value? {
+        guard Value.self == type, let collection = type as? any RangeReplaceableCollection.Type else { return nil }
+        func make<Bytes: RangeReplaceableCollection>(_: Bytes.Type, _ bytes: [UInt8]) -> Value? {
+            (bytes as? [Bytes.Element]).map { Bytes($0) } as? Value
+        }
+        return make(collection, try source.bytes(at: offset))
+    }
+}
 
 /// A collection whose order differs from run to run. Its entries are sorted after encoding, so that the bytes do not
 /// differ.
