@@ -7,6 +7,18 @@ extension TransportProvider {
         unix(listeningOn: addresses)
     }
 
+    /// TCP with mutual TLS, as in `.tcp(listeningOn: "tcp:0.0.0.0:7101", tls: files)`. Needs the trait `TLS`.
+    ///
+    /// For other options, or for TCP in clear text, use ``unix(listeningOn:options:)``.
+    /// - Parameters:
+    ///   - addresses: The addresses on which this node listens.
+    ///   - tls: The files with the certificate of this node's id.
+    public static func tcp(listeningOn addresses: String..., tls: TLSFiles) -> TransportProvider {
+        var options = UnixTransportOptions()
+        options.tls = tls
+        return unix(listeningOn: addresses, options: options)
+    }
+
     /// Unix domain sockets and TCP, with options.
     /// - Parameter addresses: Where other members reach this node. `RaftAddress` says how they are written. A wrong
     ///   one is reported when the node starts.
