@@ -124,7 +124,7 @@ let development: [Target] = [
         core + [
             "RaftMetricsExport", "RaftStorageLMDB", "RaftTransportUnix", nioCore, nioPosix, nioHTTP1, lifecycle,
             logging,
-        ], in: "Examples/HTTPService"),
+        ], in: "Tests/HTTPService"),
     exampleModule(
         "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
     exampleModule(

@@ -23,7 +23,7 @@ done
 echo "-- the guide Embedding"
 rm -rf http-service
 mkdir -p http-service/Sources
-cp -r "$package/Examples/HTTPService" http-service/Sources
+cp -r "$package/Tests/HTTPService" http-service/Sources
 # The manifest is the first Swift block of the page. It must depend on this folder instead of a release.
 awk '/^```$/ { if (inside) exit } inside { print } /^```swift$/ { inside = 1 }' \
     "$package/Sources/RaftCore/Documentation.docc/Embedding.md" |

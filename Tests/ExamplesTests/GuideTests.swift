@@ -40,9 +40,8 @@ struct GuideTests {
 
     @Test("Embedding shows the code of the examples")
     func embedding() throws {
-        var sources = try ["Counter/Counter", "HTTPService/CounterAPI", "HTTPService/HTTPService"].map {
-            try Article("Examples/\($0).swift")
-        }
+        var sources = try ["Examples/Counter/Counter", "Tests/HTTPService/CounterAPI", "Tests/HTTPService/HTTPService"]
+            .map { try Article("\($0).swift") }
         // `scripts/check-templates.sh` builds the service with this manifest.
         let guide = try Article("Sources/RaftCore/Documentation.docc/Embedding.md")
         let manifest = try #require(guide.examples.first)
