@@ -21,6 +21,11 @@ struct ClusterRecoveryTests {
     /// Remembers all commands, in order.
     struct Tape: StateMachine, Codable {
         var commands: [[UInt8]] = []
+        /// The time of each new cluster in seconds, and the number of commands before it.
+        var beginnings: [[Int]] = []
+        mutating func beginNewCluster(at wallClock: Duration) {
+            beginnings.append([Int(wallClock.components.seconds), commands.count])
+        }
         mutating func apply(_ command: [UInt8]) -> Int {
             commands.append(command)
             return commands.count
@@ -30,7 +35,7 @@ struct ClusterRecoveryTests {
     }
 
     static let old = ClusterID(high: 1, low: 2)
-    static let beginning = ClusterRecovery.Beginning(cluster: ClusterID(high: 3, low: 4))
+    static let beginning = ClusterRecovery.Beginning(cluster: ClusterID(high: 3, low: 4), wallClock: .seconds(77))
 
     private func provider(_ data: String? = nil, _ mark: String? = nil) -> StorageProvider {
         .lmdb(at: data ?? place.data, mark: mark ?? self.mark, options: TemporaryDirectory.options())
@@ -106,7 +111,7 @@ struct ClusterRecoveryTests {
 
         let (found, tape) = try started()
         let position = LogID(term: 3, index: 10)
-        #expect(tape?.commands == (2...9).map { [UInt8($0)] })
+        #expect(tape?.commands == (2...9).map { [UInt8($0)] } && tape?.beginnings == [[77, 8]])
         #expect(found.snapshot == snapshot && snapshot.last == position && snapshot.cluster == Self.beginning.cluster)
         #expect(found.terms == TermRuns(base: position))
         #expect(found.configurations.isEmpty)
@@ -129,7 +134,8 @@ struct ClusterRecoveryTests {
         try prepare()
         let recovery = try open()
         defer { recovery.close() }
-        let beginning = ClusterRecovery.Beginning(cluster: Self.beginning.cluster, addresses: ["memory:one"])
+        var beginning = Self.beginning
+        beginning.addresses = ["memory:one"]
         let snapshot = try recovery.recover(Tape(), as: beginning)
         #expect(snapshot.configuration.membership.members.map(\.addresses) == [["memory:one"]])
     }
@@ -225,13 +231,14 @@ struct ClusterRecoveryTests {
             of: provider(other.data, other.path + "/node.mark"), node: 1, cluster: "test")
         var damaged = backup
         damaged.checksum ^= 1
-        let beginning = ClusterRecovery.Beginning(cluster: Self.beginning.cluster, addresses: ["memory:new"])
+        var beginning = Self.beginning
+        beginning.addresses = ["memory:new"]
         #expect(
             storageError { try recovery.restore(damaged, from: body, into: Tape(), as: beginning) }?.code == .damaged)
         let snapshot = try recovery.restore(backup, from: body, into: Tape(), as: beginning)
         recovery.close()
         let (found, tape) = try started(other.data, other.path + "/node.mark")
-        #expect(tape?.commands == [[2], [3], [4]])
+        #expect(tape?.commands == [[2], [3], [4]] && tape?.beginnings == [[77, 3]])
         #expect(found.snapshot == snapshot && snapshot.last == LogID(term: 3, index: 5))
         #expect(snapshot.configuration.membership.members.map(\.addresses) == [["memory:new"]])
         #expect(found.hardState?.cluster == Self.beginning.cluster)

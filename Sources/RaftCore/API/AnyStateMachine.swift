@@ -33,6 +33,8 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
 
     public mutating func restore(from source: SnapshotSource) throws { try machine.restore(from: source) }
 
+    public mutating func beginNewCluster(at wallClock: Duration) { machine.beginNewCluster(at: wallClock) }
+
     public func recoverDurableState() throws -> DurableState? {
         try (machine as? any DurableStateMachine)?.recoverDurableState()
     }

@@ -107,6 +107,15 @@ public protocol StateMachine: Sendable {
     ///   without it (rule C11).
     mutating func restore(from source: SnapshotSource) throws
 
+    /// Tells the state machine that a new cluster begins with its state, after a restore or a recovery (rule Q1).
+    /// Default: does nothing.
+    ///
+    /// Later commands of the old cluster may be lost, although clients have seen their results. Change here what must
+    /// not repeat, such as numbers that the state machine gives out. It is called once, on one host, and every member
+    /// gets the result as its first snapshot. It is not called for a state machine that keeps its state on disk.
+    /// - Parameter wallClock: The time since 1970 on that host.
+    mutating func beginNewCluster(at wallClock: Duration)
+
     // MARK: Codecs
 
     /// Appends the encoded command to `bytes`, in the format for the log. May be called from any thread.
@@ -170,6 +179,7 @@ extension StateMachine {
     public mutating func advance(to entry: EntryPosition) {}
     public var isInline: Bool { false }
 
+    public mutating func beginNewCluster(at wallClock: Duration) {}
     public func snapshot() throws -> (any SnapshotView)? { nil }
     public mutating func restore(from source: SnapshotSource) throws {
         throw StorageError(.misuse, "a \(Self.self) cannot be restored, because it does not support snapshots")

@@ -13,15 +13,18 @@ import Synchronization
 /// The storage is open in this process from `init` to `close`. Calls block as long as the disk and the state machine
 /// do. Make one call at a time.
 package final class ClusterRecovery {
-    /// The identity and addresses of the new cluster.
+    /// The identity, the addresses and the time of the new cluster.
     package struct Beginning: Hashable, Sendable {
         /// The new cluster's identity. The caller draws it at random.
         package var cluster: ClusterID
         /// The addresses at which others will reach the node. If empty, the ones in the old configuration are kept.
         package var addresses: [String]
+        /// The time since 1970, for the state machine.
+        package var wallClock: Duration
 
-        package init(cluster: ClusterID, addresses: [String] = []) {
+        package init(cluster: ClusterID, addresses: [String] = [], wallClock: Duration) {
             self.cluster = cluster
+            self.wallClock = wallClock
             self.addresses = addresses
         }
     }
@@ -100,7 +103,7 @@ package final class ClusterRecovery {
             throw StorageError(.damaged, found.fault ?? "entries from \(damage.firstIndex) on are damaged")
         }
         if let reason = found.lostCommits, !acceptingDamage { throw StorageError(.damaged, reason) }
-        let (state, applied) = try latestState(of: machine)
+        let (state, applied) = try latestState(of: machine, at: beginning.wallClock)
         // The new position is also after the damaged entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
         // possible one (rule V15).
@@ -171,13 +174,21 @@ package final class ClusterRecovery {
             throw StorageError(.tooNew, obstacle)
         }
         let snapshot = try first(after: backup.last, backup.configuration.membership, as: beginning)
+        // The snapshot of a durable state machine may show only what it has stored, and nothing may be stored here.
+        let isDurable = try (machine as? any DurableStateMachine)?.recoverDurableState() != nil
+        var machine = machine
+        var sessions: [UInt8] = []
         try SnapshotBody.readState(backup, from: body, isCancelled: { false }) { record, source in
             _ = try SessionTable(record: record)
-            var machine = machine
+            sessions = record
             try machine.restore(from: source)
         }
+        if !isDurable { machine.beginNewCluster(at: beginning.wallClock) }
         return try begin(snapshot, startCounter: hard?.startCounter ?? 0) { writer in
-            try copy(backup, from: body, as: snapshot, to: writer)
+            guard !isDurable, let view = try machine.snapshot() else {
+                return try copy(backup, from: body, as: snapshot, to: writer)
+            }
+            return try SnapshotBody.write(view, record: sessions, as: snapshot, to: writer, isCancelled: { false })
         }
     }
 
@@ -279,7 +290,9 @@ extension ClusterRecovery {
     /// A state machine in memory gets all entries, from the same applier as in a running node. A durable one gets none.
     /// Its snapshot might lack what `makeDurable` has not stored, and nothing may be stored: some entries may not be
     /// committed, and the old cluster may start again.
-    func latestState(of machine: some StateMachine) throws -> (state: FirstState, applied: LogIndex) {
+    func latestState(
+        of machine: some StateMachine, at wallClock: Duration
+    ) throws -> (state: FirstState, applied: LogIndex) {
         guard found.snapshot != nil || found.terms.base == .zero else {
             throw StorageError(.misuse, "the log begins after \(found.terms.base), and there is no snapshot")
         }
@@ -308,6 +321,8 @@ extension ClusterRecovery {
             }
             applier.submit(.apply(through: found.terms.last.index, entries: [], waiters: WaiterQueue()))
             applier.run()
+            try outcome.check()
+            applier.machine.beginNewCluster(at: wallClock)
         }
         try outcome.check()
         applier.submit(.view { outcome.take($0) })

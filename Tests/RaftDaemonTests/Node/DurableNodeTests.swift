@@ -100,7 +100,7 @@ struct DurableNodeTests {
         defer { recovery.close() }
         let before = database.content
         defer { #expect(database.content == before) }
-        try recovery.recover(List(database), as: .init(cluster: ClusterID(high: 3, low: 4)))
+        try recovery.recover(List(database), as: .init(cluster: ClusterID(high: 3, low: 4), wallClock: .zero))
     }
 
     @Test("A node with the database of an earlier cluster serves nothing from it, and stops (C5)")
