@@ -9,6 +9,8 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
 
     public var isInline: Bool { machine.isInline }
 
+    public var metrics: [StateMachineMetric] { machine.metrics }
+
     public mutating func apply(_ command: [UInt8]) throws -> [UInt8] {
         try command.withUnsafeBytes { try machine.apply(encoded: $0) }
     }

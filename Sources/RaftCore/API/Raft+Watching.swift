@@ -70,7 +70,8 @@ extension Raft: RaftNode {
         await withCheckedContinuation { continuation in metrics { continuation.resume(returning: $0) } }
     }
 
-    /// Callback variant of ``metrics()``. The callback runs on the driver's queue and must not block.
+    /// Callback variant of ``metrics()``. The callback runs on the driver's or the state machine's queue, and must not
+    /// block.
     package func metrics(completion: @escaping @Sendable (RaftMetrics) -> Void) {
         if !host.mailbox.post(.metrics(completion)), let last = driver.observer.finalMetrics { completion(last) }
     }

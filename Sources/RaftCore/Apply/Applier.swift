@@ -19,6 +19,8 @@ enum ApplyRequest: Sendable {
     case unreadable(Snapshot, String)
     /// Pass the command of the state machine's timer to the closure, if it is due at this time of the log.
     case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
+    /// End the call with the metrics of the state machine. Does not wait for a snapshot.
+    case measure(MetricsRequest)
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause in which the driver's queue did other work.
@@ -228,6 +230,11 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     private func handle(_ order: ApplyRequest) {
         // The applier is alive even if other requests wait for a snapshot.
         if case .beat = order { return pulse.stepped() }
+        if case .measure(let request) = order {
+            let hasState = !state.isRestoring && !state.isUnconfirmed && !state.isWitness
+            request.wasReached.store(true, ordering: .relaxed)
+            return request.end(with: hasState && state.condition == .working ? machine.metrics : [])
+        }
         if case .goOn = order {
             state.isPaused = false
             return handleHeld()
@@ -317,7 +324,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         switch order {
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
-        case .view, .restore, .restored, .unreadable, .timer, .beat, .goOn, .finish: break
+        case .view, .restore, .restored, .unreadable, .timer, .measure, .beat, .goOn, .finish: break
         }
     }
 
@@ -388,7 +395,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         case .restored(let restoration, let release): release(restoration)
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
-        case .unreadable, .beat, .goOn: break
+        case .unreadable, .measure, .beat, .goOn: break
         case .finish(let completion):
             outputs.finish()
             completion()

@@ -1,5 +1,6 @@
 import RaftMembership
 import RaftTracing
+import Synchronization
 
 /// The driver's side of the state machine: it passes committed entries and other requests to the applier, in order.
 ///
@@ -18,6 +19,10 @@ final class ApplyQueue {
     /// The queue of the state machine; nil if it runs on the driver's queue.
     private let ownQueue: (any SerialQueue)?
     private let batchSize: Int
+    /// Whether the state machine has metrics of its own.
+    private let hasMetrics: Bool
+    /// The oldest request for those metrics that the applier may not have reached.
+    private var oldestMeasurement: MetricsRequest?
     /// The proposals that go to the applier together with their entries.
     @exclusivity(unchecked) var waiters = WaiterQueue()
     @exclusivity(unchecked) var timer = TimerSchedule()
@@ -36,6 +41,7 @@ final class ApplyQueue {
         gate = ReadGate(environment: environment)
         ownQueue = machine.isInline ? nil : environment.makeQueue(for: .machine)
         batchSize = engine.options.applyBatch
+        hasMetrics = !machine.metrics.isEmpty
         dueThrough = engine.log.base.index
         passedThrough = engine.log.base.index
         applier = MachineApplier(
@@ -73,6 +79,20 @@ final class ApplyQueue {
         passEntries(&engine)
         isBehind = true
         applier.submit(request)
+    }
+
+    /// Adds the state machine's metrics to `metrics`. A state machine that hangs is not asked again until it answers.
+    func measure(
+        _ metrics: RaftMetrics, _ engine: inout RaftEngine, on host: NodeHost,
+        completion: @escaping @Sendable (RaftMetrics) -> Void
+    ) {
+        guard hasMetrics, oldestMeasurement?.isOverdue != true else { return completion(metrics) }
+        let request = MetricsRequest(metrics, completion)
+        if oldestMeasurement?.wasReached.load(ordering: .relaxed) != false { oldestMeasurement = request }
+        submit(.measure(request), &engine)
+        guard ownQueue != nil else { return }
+        host.environment.driverQueue.schedule(
+            ClosureJob { request.end(with: []) }, at: host.environment.now() + MetricsRequest.patience)
     }
 
     /// Passes committed entries to the applier, with the proposals that wait for them.

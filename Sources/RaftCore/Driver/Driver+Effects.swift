@@ -25,7 +25,9 @@ extension Driver {
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
             case .logTime(let completion): completion(.success(.nanoseconds(engine.logTime(at: now))))
             case .status(let completion): completion(status(at: now))
-            case .metrics(let completion): completion(metrics(at: now))
+            case .metrics(let completion) where phase == .stopped: completion(metrics(at: now))
+            case .metrics(let completion):
+                applyQueue.measure(metrics(at: now), &engine, on: host, completion: completion)
             case .subscribe(let subscriber, let id):
                 if phase == .stopped { subscriber.finish() } else { observer.subscribe(subscriber, id: id) }
             case .unsubscribe(let id): observer.unsubscribe(id: id)

@@ -91,6 +91,14 @@ public protocol StateMachine: Sendable {
     /// True saves a change of threads for each command. A slow state machine would delay heartbeats there (rule P6).
     var isInline: Bool { get }
 
+    // MARK: Metrics
+
+    /// The state machine's own metrics, which the node publishes with its metrics. Default: none.
+    ///
+    /// Read between two commands, and only for a report, so it must be fast. A state machine that has none in its
+    /// initial state is not asked again.
+    var metrics: [StateMachineMetric] { get }
+
     // MARK: Snapshots
 
     /// Returns a view of the present state, from which a snapshot is written (§7). Default: the encoding of a `Codable`
@@ -178,6 +186,7 @@ extension StateMachine {
     public static func version(of command: Command) -> Int { 1 }
     public mutating func advance(to entry: EntryPosition) {}
     public var isInline: Bool { false }
+    public var metrics: [StateMachineMetric] { [] }
 
     public mutating func beginNewCluster(at wallClock: Duration) {}
     public func snapshot() throws -> (any SnapshotView)? { nil }

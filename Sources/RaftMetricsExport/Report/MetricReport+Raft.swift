@@ -10,6 +10,7 @@ extension MetricReport {
         addProposals(metrics)
         addElectionsAndSnapshots(metrics)
         if let transport = metrics.transport { add(transport) }
+        for metric in metrics.stateMachine { add(metric) }
     }
 
     /// All roles. Each has its own series.

@@ -19,16 +19,28 @@ package struct MetricReport: Sendable {
         package var samples: [Sample]
     }
 
-    /// The metrics that have samples, in the order of the table.
+    /// The metrics that have samples, in the order of the table, and then those of the state machine.
     package var families: [Family] {
-        Metric.table.compactMap { metric in
+        (Metric.table + stateMachineMetrics).compactMap { metric in
             samples[metric].map { Family(metric: metric, samples: $0) }
         }
     }
 
     private var samples: [Metric: [Sample]] = [:]
+    private var stateMachineMetrics: [Metric] = []
 
     package init() {}
+
+    /// Adds a metric of the state machine. Prometheus refuses a whole report for one wrong or repeated name. So other
+    /// characters than its own become `_`, and a name that is taken is left out.
+    mutating func add(_ own: StateMachineMetric) {
+        var name = String(own.name.map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0 : "_" })
+        if name.first?.isNumber != false { name = "_" + name }
+        let metric = Metric(name, name.hasSuffix("_total") ? .counter : .gauge, meaning: own.meaning)
+        guard samples[metric] == nil, !Metric.table.contains(metric) else { return }
+        stateMachineMetrics.append(metric)
+        add(metric, UInt64(exactly: own.value).map(Value.whole) ?? .real(own.value))
+    }
 
     /// - Parameter labels: A value for each label of the metric.
     package mutating func add(_ metric: Metric, _ value: Value, labels: [String] = []) {

@@ -37,6 +37,8 @@ struct PublishedMetrics {
         switch sample.value {
         case .whole(let value) where metric.kind == .counter: count(value, metric.name, labels: labels)
         case .whole(let value): show(Double(value), metric.name, labels: labels)
+        case .real(let value) where metric.kind == .counter:
+            count(UInt64(exactly: value.rounded(.down)) ?? 0, metric.name, labels: labels)
         case .real(let value): show(value, metric.name, labels: labels)
         case .histogram(let histogram):
             var below: UInt64 = 0
