@@ -24,7 +24,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     private struct State {
         var machine: Machine
         var applied: LogIndex = 0
-        var failure: RaftError?
+        var failure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
         var calls: [Call] = []
         /// Whether the state machine keeps its state on disk.
         var isDurable = false
@@ -32,6 +32,8 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         var leadership = RaftLeadership(term: 1, leader: LeaderHint(id: 1), role: .leader)
         var leadershipReaders: [AsyncStream<RaftLeadership>.Continuation] = []
         let outputs = OutputFeed<Machine.Output>()
+        /// Nil until the first stream opens.
+        var streams: StreamHub?
 
         init(machine: Machine) {
             self.machine = machine
@@ -93,6 +95,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
                 do {
                     let output = try machine.apply(command)
                     if outputs.hasReaders { outputs.collect(output, at: applied) }
+                    if let streams, streams.hasWaiting { streams.applied(to: machine) }
                     result = .success(output)
                 } catch {
                     result = .failure(RaftError(refusal: error))
@@ -119,7 +122,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// The present state of the state machine.
     public var machine: Machine { state.withLock { $0.machine } }
 
-    /// The error of every call from now on. Nil, the default, for none.
+    /// The error of every call from now on, and of the open streams. Nil, the default, for none.
     ///
     /// If its outcome is `unknown`, commands are applied all the same. If it is `rejected`, they are not.
     public var failure: RaftError? {
@@ -200,6 +203,29 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer {
         let machine = try await presentMachine()
         do { return try machine.answer(query) } catch { throw RaftError(refusal: error) }
+    }
+
+    public func stream(_ query: Machine.Query, _ guarantee: ReadGuarantee) -> RaftStream<Machine.Answer> {
+        RaftStream { [self] in
+            let stream = state.withLock { state in
+                let hub = state.streams ?? makeStreamHub()
+                state.streams = hub
+                let stream = NodeStream<Machine>(query, in: hub)
+                if let failure = state.failure { stream.end(failure) } else { stream.begin() }
+                return stream
+            }
+            var source = RaftStream.Source(stream)
+            // The hub does not keep this cluster alive, so the stream does.
+            source.close = { withExtendedLifetime(self) { stream.close() } }
+            return source
+        }
+    }
+
+    private func makeStreamHub() -> StreamHub {
+        StreamHub { [weak self] hub in
+            guard let self else { return }
+            Task { self.state.withLock { hub.serve($0.machine) } }
+        }
     }
 
     public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {

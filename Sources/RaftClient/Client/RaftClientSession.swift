@@ -60,6 +60,11 @@ public final class RaftClientSession: Replicated {
         try await client.query(query, guarantee)
     }
 
+    /// Returns the encoded answers to an encoded query, now and after the changes that concern it.
+    public func stream(_ query: [UInt8], _ guarantee: ReadGuarantee) -> RaftStream<[UInt8]> {
+        RaftStream(failingWith: RaftError(.notSupported, "the client protocol has no streams yet"))
+    }
+
     /// Returns the applied index of a node as soon as it is above `index`. See ``RaftClient/waitForApplied(after:)``.
     public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
         try await client.waitForApplied(after: index)

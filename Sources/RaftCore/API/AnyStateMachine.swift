@@ -27,6 +27,14 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
         return answer
     }
 
+    public func stream(_ cursor: [UInt8], after wakeUp: StreamWakeUp) throws -> StreamPart<[UInt8], [UInt8]> {
+        try machine.stream(encoded: cursor, after: wakeUp)
+    }
+
+    public var streamPosition: Int64 { machine.streamPosition }
+
+    public func changedKeys(after position: Int64) -> [[UInt8]]? { machine.changedKeys(after: position) }
+
     public mutating func advance(to entry: EntryPosition) { machine.advance(to: entry) }
 
     public var nextTimer: CommandTimer<[UInt8]>? { machine.encodedTimer }
@@ -54,6 +62,19 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
 }
 
 extension StateMachine {
+    /// Returns the encoded part that follows an encoded cursor.
+    fileprivate func stream(encoded cursor: [UInt8], after wakeUp: StreamWakeUp) throws -> StreamPart<[UInt8], [UInt8]>
+    {
+        try stream(Self.query(in: cursor), after: wakeUp).encoded(for: Self.self)
+    }
+
+    /// Returns the query that a client has encoded.
+    package static func query(in bytes: [UInt8]) throws(CommandRefused) -> Query {
+        do { return try bytes.withUnsafeBytes { try decodeQuery($0) } } catch {
+            throw CommandRefused(undecodableQuery: error)
+        }
+    }
+
     /// The next timer with its encoded command. One that cannot be encoded is empty, and is refused when it is due.
     fileprivate var encodedTimer: CommandTimer<[UInt8]>? {
         nextTimer.map { CommandTimer(at: $0.deadline, (try? Self.encoded($0.command)) ?? []) }

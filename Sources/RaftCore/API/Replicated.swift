@@ -22,6 +22,11 @@ public protocol Replicated<Machine>: Sendable {
     /// Returns the state machine's answer to `query`, from a state that is as fresh as `guarantee` says.
     func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer
 
+    /// Returns the answers to `query`, now and after the changes that concern it: see <doc:/RaftCore/Streams>.
+    ///
+    /// - Parameter guarantee: how fresh the state of the first answer must be. Later answers never go back.
+    func stream(_ query: Machine.Query, _ guarantee: ReadGuarantee) -> RaftStream<Machine.Answer>
+
     /// Returns the applied index as soon as it is above `index`.
     ///
     /// Call it in a loop to watch the state machine, and read the state machine in between.
@@ -34,6 +39,10 @@ extension Replicated {
     public func query(_ query: Machine.Query) async throws(RaftError) -> Machine.Answer {
         try await self.query(query, .linearizable)
     }
+
+    /// Returns the answers to `query`, now and after the changes that concern it. The first one reflects every command
+    /// that was acknowledged before it was awaited.
+    public func stream(_ query: Machine.Query) -> RaftStream<Machine.Answer> { stream(query, .linearizable) }
 }
 
 extension Replicated<AnyStateMachine> {
@@ -60,18 +69,30 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
     }
 
     func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer {
-        var encoded: [UInt8] = []
-        do { try Machine.encodeQuery(query, into: &encoded) } catch {
-            throw RaftError(.refused, "the query cannot be encoded: \(error)", outcome: .rejected)
-        }
-        let answer = try await bytes.query(encoded, guarantee)
-        do { return try answer.withUnsafeBytes { try Machine.decodeAnswer($0) } } catch {
-            throw RaftError(.refused, "the answer cannot be decoded for \(Machine.self): \(error)")
+        try Self.answer(in: try await bytes.query(try Self.encoded(query), guarantee)).get()
+    }
+
+    func stream(_ query: Machine.Query, _ guarantee: ReadGuarantee) -> RaftStream<Machine.Answer> {
+        do { return bytes.stream(try Self.encoded(query), guarantee).mapAnswers { Self.answer(in: $0) } } catch {
+            return RaftStream(failingWith: error)
         }
     }
 
     func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
         try await bytes.waitForApplied(after: index)
+    }
+
+    private static func encoded(_ query: Machine.Query) throws(RaftError) -> [UInt8] {
+        var encoded: [UInt8] = []
+        do { try Machine.encodeQuery(query, into: &encoded) } catch {
+            throw RaftError(.refused, "the query cannot be encoded: \(error)", outcome: .rejected)
+        }
+        return encoded
+    }
+
+    private static func answer(in bytes: [UInt8]) -> Result<Machine.Answer, RaftError> {
+        Result { try bytes.withUnsafeBytes { try Machine.decodeAnswer($0) } }
+            .mapError { RaftError(.refused, "the answer cannot be decoded for \(Machine.self): \($0)") }
     }
 
     private static func output(in bytes: [UInt8]) throws(RaftError) -> Machine.Output {

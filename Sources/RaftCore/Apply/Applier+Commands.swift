@@ -88,6 +88,7 @@ extension MachineApplier {
                     if let proposal { succeed(proposal, output, at: index) }
                 }
             }
+            if streams.hasWaiting { streams.applied(to: machine) }
         } catch {
             try endWithoutOutput(error, at: index, proposal, of: call)
         }

@@ -122,6 +122,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     let forwarded: ForwardedCalls
     /// Records the state machine's work, so that the next start knows where this process has crashed (rule C12).
     let crashes: CrashCounter
+    let streams: StreamHub
     /// The work before which the state machine halts, because earlier processes have crashed there; nil if there is
     /// none.
     let barrier: MachineWork?
@@ -154,7 +155,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         options: EngineOptions = EngineOptions(), gate: ReadGate? = nil,
         gauge: AppliedGauge = AppliedGauge(), pulse: LivenessCounters = LivenessCounters(),
         tally: ProposalTally = ProposalTally(), forwarded: ForwardedCalls = ForwardedCalls(),
-        crashes: CrashCounter = CrashCounter(), logEnd: LogIndex? = nil,
+        crashes: CrashCounter = CrashCounter(), streams: StreamHub = StreamHub { _ in }, logEnd: LogIndex? = nil,
         clock: @escaping @Sendable () -> UInt64 = { 0 }, tracer: RaftTracer = .silent,
         report: @escaping @Sendable (Mail) -> Void
     ) {
@@ -171,6 +172,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         self.tally = tally
         self.forwarded = forwarded
         self.crashes = crashes
+        self.streams = streams
         barrier = crashes.barrier
         self.logEnd = logEnd
         release = MachineRelease(of: machine)
@@ -291,6 +293,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         guard let restoration = restoration as? MachineRestoration<Machine> else { return }
         state.isRestoring = false
         restoration.exchange(with: &machine)
+        streams.stateReplaced()
         state.sessions = restoration.sessions
         state.record = nil
         state.applied = restoration.snapshot.last.index

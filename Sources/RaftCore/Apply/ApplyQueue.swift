@@ -14,6 +14,7 @@ final class ApplyQueue {
     let gauge = AppliedGauge()
     /// The calls whose commands this node has forwarded. The applier ends them.
     let forwarded = ForwardedCalls()
+    let streams: StreamHub
     private let applier: any Applier
     private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
@@ -39,6 +40,7 @@ final class ApplyQueue {
         let (environment, mailbox) = (host.environment, host.mailbox)
         self.mailbox = mailbox
         gate = ReadGate(environment: environment)
+        streams = StreamHub(for: Machine.self, on: host)
         ownQueue = machine.isInline ? nil : environment.makeQueue(for: .machine)
         batchSize = engine.options.applyBatch
         hasMetrics = !machine.metrics.isEmpty
@@ -48,7 +50,7 @@ final class ApplyQueue {
             machine: machine, applied: engine.appliedIndex, serialQueue: ownQueue ?? environment.driverQueue,
             isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
             gate: gate, gauge: gauge, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
-            crashes: crashes,
+            crashes: crashes, streams: streams,
             logEnd: engine.isVoter ? engine.log.damage?.lastIndex ?? engine.log.last.index : nil,
             clock: { environment.now().rawValue }, tracer: tracer, report: { mailbox.post($0) })
     }

@@ -120,6 +120,7 @@ package final class Driver: Job, @unchecked Sendable {
             if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
         snapshots.closeUnused(&engine)
+        if applyQueue.streams.count > 0 { applyQueue.streams.endIfStuck(&engine) }
         applyQueue.gate.publish(engine.leaseEnd)
         observer.endTurn(&engine, load: calls.load, at: now)
     }

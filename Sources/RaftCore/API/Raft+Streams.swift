@@ -1,0 +1,31 @@
+extension Raft {
+    // MARK: Streams
+
+    /// Returns the answers to `query`, now and after the changes that concern it.
+    ///
+    /// Any member may be called. While it has no leader, the stream waits: watch ``leadership`` to notice that.
+    ///
+    /// The stream throws at its beginning as ``query(_:_:)`` does. Later it throws `refused` if the state machine does,
+    /// and `halted`, `removed` or `stopped` if this node applies no more commands.
+    /// - Parameter guarantee: how fresh the state of the first answer must be.
+    public func stream(
+        _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
+    ) -> RaftStream<Machine.Answer> {
+        RaftStream { [self] in RaftStream.Source(openStream(query, guarantee)) }
+    }
+
+    /// Callback variant of ``stream(_:_:)``.
+    /// - Parameter hasRoom: Returns whether the reader can take an answer now: see `NodeStream`.
+    package func openStream(
+        _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable,
+        hasRoom: @escaping @Sendable () -> Bool = { true }
+    ) -> NodeStream<Machine> {
+        let stream = NodeStream<Machine>(query, in: driver.applyQueue.streams, hasRoom: hasRoom)
+        read(
+            guarantee,
+            completion: { result in
+                if case .failure(let error) = result { stream.end(error) } else { stream.begin() }
+            })
+        return stream
+    }
+}

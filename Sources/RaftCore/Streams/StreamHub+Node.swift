@@ -1,0 +1,38 @@
+import RaftMembership
+
+// Connects the streams to a running node.
+extension StreamHub {
+    /// The time after which commands go on although more streams are due, in nanoseconds.
+    private static var longestTurn: UInt64 { 500_000 }
+
+    /// Creates the hub of a node. Each turn is a read, which waits behind the entries that are committed by then.
+    convenience init<Machine: StateMachine>(for machine: Machine.Type, on host: NodeHost) {
+        self.init { [mailbox = host.mailbox, environment = host.environment] hub in
+            let turn = CallbackRead<Machine>(
+                .anyAge, mayAskLeader: true,
+                completion: { result in
+                    switch result {
+                    case .success(let machine):
+                        let end = environment.now() + Self.longestTurn
+                        hub.serve(machine) { environment.now() < end }
+                    case .failure(let error): hub.endAll(error)
+                    }
+                })
+            mailbox.post(.apply(.read(turn, .round)))
+        }
+    }
+
+    /// Ends all streams if the node applies no more commands, so that no reader waits for ever.
+    @inline(never)
+    func endIfStuck(_ engine: inout RaftEngine) {
+        if engine.hasFailed {
+            endAll(RaftError(.stopped, "this node has stopped: ask another node"))
+        } else if engine.isRemoved, engine.role != .leader {
+            endAll(.removed)
+        } else if engine.halt != nil {
+            endAll(RaftError(.halted, "the state machine of this node has halted: ask another node"))
+        } else if engine.isWitness {
+            endAll(RaftError(.notLeader, "this node is a witness and has no state to read: ask another node"))
+        }
+    }
+}

@@ -1,0 +1,116 @@
+import Synchronization
+
+/// The meeting point of a state machine and the readers of its streams.
+///
+/// Readers call it from any thread. The owner of the state machine reports each command, and calls `serve` between two
+/// commands. A stream is asked and begins to wait within one such call, so it cannot miss a change.
+package final class StreamHub: Sendable {
+    /// The maximum number of open streams.
+    package static let limit = 100_000
+    /// The maximum number of parts in one call of `serve`.
+    private static let partsInTurn = 128
+
+    private struct State: ~Copyable {
+        var table = StreamTable<any StreamReader>()
+        var lastID: StreamID = 0
+        var isTurnRequested = false
+    }
+
+    private let state = Mutex(State())
+    // Copies of the table's state, which each command and each turn of the driver read without the lock.
+    private let openCount = Atomic<Int>(0)
+    private let isWaiting = Atomic<Bool>(false)
+    /// The state machine's `streamPosition` before the next command. It is kept only while streams wait.
+    private let position = Atomic<Int64>(0)
+    private let requestTurn: @Sendable (StreamHub) -> Void
+
+    /// - Parameter requestTurn: Has `serve` called soon. It must not call it itself.
+    package init(requestTurn: @escaping @Sendable (StreamHub) -> Void) { self.requestTurn = requestTurn }
+
+    /// The number of open streams.
+    package var count: Int { openCount.load(ordering: .relaxed) }
+
+    /// Changes the table, and requests a turn if that has made a stream due.
+    private func change<Value: Sendable>(_ body: (inout State) -> Value) -> Value {
+        let (value, needsTurn) = state.withLock { state in
+            let value = body(&state)
+            openCount.store(state.table.count, ordering: .relaxed)
+            isWaiting.store(state.table.hasWaiting, ordering: .relaxed)
+            let needsTurn = state.table.hasDue && !state.isTurnRequested
+            if needsTurn { state.isTurnRequested = true }
+            return (value, needsTurn)
+        }
+        if needsTurn { requestTurn(self) }
+        return value
+    }
+
+    // MARK: Readers
+
+    func makeID() -> StreamID {
+        state.withLock { state in
+            state.lastID += 1
+            return state.lastID
+        }
+    }
+
+    /// Adds a stream, or returns false if too many are open.
+    func add(_ reader: any StreamReader, as id: StreamID) -> Bool {
+        change { state in
+            guard state.table.count < Self.limit else { return false }
+            state.table.add(reader, as: id)
+            return true
+        }
+    }
+
+    func begin(_ id: StreamID) { change { $0.table.begin(id) } }
+    func want(_ id: StreamID) { change { $0.table.want(id) } }
+    func requestProgress(_ id: StreamID) { change { $0.table.requestProgress(id) } }
+    func remove(_ id: StreamID) { _ = change { $0.table.remove(id) } }
+
+    // MARK: The owner of the state machine
+
+    /// Whether a stream waits for a command. If not, the owner need not call `applied`.
+    package var hasWaiting: Bool { isWaiting.load(ordering: .relaxed) }
+
+    /// Wakes the streams that the last command of `machine` concerns.
+    @inline(never)
+    package func applied(to machine: some StateMachine) {
+        let before = position.load(ordering: .relaxed)
+        position.store(machine.streamPosition, ordering: .relaxed)
+        let keys = machine.changedKeys(after: before)
+        change { $0.table.wake(concernedBy: keys, as: .changed(after: before)) }
+    }
+
+    /// Wakes all streams, because a snapshot has replaced the state.
+    package func stateReplaced() { change { $0.table.wake(concernedBy: nil, as: .unknown) } }
+
+    /// Asks `machine` for a part of each stream that is due, and requests another turn if some are left.
+    /// - Parameter hasTime: Called after each part. Commands wait while this function runs.
+    package func serve<Machine: StateMachine>(_ machine: Machine, while hasTime: () -> Bool = { true }) {
+        position.store(machine.streamPosition, ordering: .relaxed)
+        for _ in 0..<Self.partsInTurn {
+            guard let (id, reader, wakeUp) = state.withLock({ $0.table.takeDue() }) else { break }
+            // Safe: a hub has only streams of its own state machine. A checked cast would look up the type at run time.
+            let stream = unsafeDowncast(reader as AnyObject, to: NodeStream<Machine>.self)
+            stream.ask(machine, after: wakeUp) { wait in
+                change { if let wait { $0.table.finish(id, waitingFor: wait) } else { $0.table.putBack(id, wakeUp) } }
+            }
+            guard hasTime() else { break }
+        }
+        change { $0.isTurnRequested = false }
+    }
+
+    /// Ends all streams with `error`. New ones may be opened afterwards.
+    package func endAll(_ error: RaftError) {
+        let readers = change { state in
+            state.isTurnRequested = false
+            return state.table.removeAll()
+        }
+        for reader in readers { reader.end(error) }
+    }
+}
+
+/// A stream, independent of the type of its state machine.
+protocol StreamReader: AnyObject, Sendable {
+    func end(_ error: RaftError)
+}
