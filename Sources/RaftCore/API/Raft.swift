@@ -17,7 +17,8 @@ import Synchronization
 public final class Raft<Machine: StateMachine>: Sendable {
     package let driver: Driver
     package let host: NodeHost
-    let tracer: RaftTracer
+    package let tracer: RaftTracer
+    package let options: RaftOptions
     let maximumCommandBytes: Int
     /// The versions of the state machine that this program knows.
     let release: MachineRelease
@@ -47,6 +48,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
             termination.end($0)
         }
         tracer = startup.tracer
+        options = startup.options.options
         maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release
         isWrapper = machine is any MachineWrapper
@@ -76,12 +78,12 @@ public final class Raft<Machine: StateMachine>: Sendable {
     ///   - storage: keeps the log, such as `.lmdb(at:)` of `RaftStorageLMDB`.
     ///   - transport: connects the members, such as `.unix(listeningOn:)` of `RaftTransportUnix`.
     ///   - options: time-outs and limits. The defaults suit most clusters.
-    ///   - tracer: gets the node's log events. By default, warnings and errors go to standard error.
+    ///   - tracer: gets the node's log events. By default, warnings and errors go to swift-log.
     /// - Throws: `RaftError`, `StorageError` or `TransportError`, each with one line that says what would be right.
     public static func start(
         _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider,
         transport: TransportProvider, options: RaftOptions = RaftOptions(),
-        tracer: RaftTracer = RaftTracer(sink: StandardErrorSink(), level: .warning)
+        tracer: RaftTracer = .standard
     ) async throws -> Raft {
         try options.validate()
         guard id.rawValue != 0, id.rawValue < maximumWireValue else {

@@ -10,7 +10,7 @@ package final class NodeHost: @unchecked Sendable {
     package let node: NodeID
     package let clusterName: String
     package let transport: any Transport
-    let environment: any RuntimeEnvironment
+    package let environment: any RuntimeEnvironment
     let storage: StorageAccess
     let mailbox: Mailbox
     let pulse: LivenessCounters

@@ -12,18 +12,9 @@ public struct SwiftLogSink: TraceSink {
     }
 
     public func record(_ event: TraceEvent) {
-        let level: Logger.Level =
-            switch event.level {
-            case .trace: .trace
-            case .debug: .debug
-            case .info: .info
-            case .notice: .notice
-            case .warning: .warning
-            case .error: .error
-            case .critical: .critical
-            }
         logger.log(
-            level: level, "\(event.message)", metadata: Self.metadata(of: event), source: Self.source(of: event),
+            level: Logger.Level(event.level), "\(event.message)", metadata: Self.metadata(of: event),
+            source: Self.source(of: event),
             file: event.file, function: event.function, line: event.line)
     }
 
@@ -38,5 +29,20 @@ public struct SwiftLogSink: TraceSink {
     /// Returns the Swift module that recorded the event. swift-log uses it as the source.
     private static func source(of event: TraceEvent) -> String {
         String(event.file.prefix { $0 != "/" })
+    }
+}
+
+extension Logger.Level {
+    init(_ level: TraceLevel) {
+        self =
+            switch level {
+            case .trace: .trace
+            case .debug: .debug
+            case .info: .info
+            case .notice: .notice
+            case .warning: .warning
+            case .error: .error
+            case .critical: .critical
+            }
     }
 }
