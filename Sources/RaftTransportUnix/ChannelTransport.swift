@@ -1,6 +1,7 @@
 package import NIOCore
 package import RaftCore
 package import RaftMembership
+package import RaftTLS
 import Synchronization
 
 /// Carries envelopes between members over the connections that a ``ChannelProvider`` makes. <doc:WireFormat> describes
@@ -61,6 +62,9 @@ package final class ChannelTransport: Transport {
 
     /// The traffic so far. May be read from any thread; the numbers may be a moment old.
     package var statistics: TransportStatistics { counters.statistics }
+
+    /// The certificates for TCP; nil if it is in clear text, or if the connections come from another provider.
+    package var certificates: Certificates? { (provider as? SocketChannels)?.certificates }
 
     package var counts: TransportStatistics? { statistics }
 

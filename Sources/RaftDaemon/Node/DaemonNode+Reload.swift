@@ -1,6 +1,7 @@
 import RaftCore
 import RaftTLS
 import RaftTracing
+import Synchronization
 
 extension DaemonNode {
     /// The result of reading the configuration again.
@@ -72,10 +73,11 @@ extension DaemonNode {
         if outcome.adopted.contains(where: { $0.hasPrefix("tracing.") }) {
             tracer.setLevel(new.traceLevel)
             for each in new.traceModules { tracer.setLevel(each.level, of: each.module) }
-            clients?.keepTraceLevels()
+            service.clients.keepTraceLevels()
         }
         if let tls = new.tls { certificates?.revoke(Set(tls.revokedKeys.compactMap { KeyFingerprint($0) })) }
-        clients?.change(
+        service.handoverTimeout.withLock { $0 = .nanoseconds(new.handover) }
+        service.clients.change(
             maximumConnections: Self.maximumClients(new, tracer: tracer),
             drainTimeout: .nanoseconds(Int64(new.clientsDrain)))
         adopt { configuration in

@@ -1,8 +1,6 @@
 package import RaftCore
-import CoreMetrics
 import RaftFiles
 import RaftMembership
-import RaftMetricsExport
 import RaftTLS
 package import RaftTracing
 import RaftTransportUnix
@@ -14,9 +12,8 @@ import Synchronization
 /// As a `Service` it runs until a graceful shutdown or until its task is cancelled. If the node stops itself, `run`
 /// throws the reason (rule D2).
 package final class DaemonNode: Service {
-    /// The servers of a node, except its transport.
+    /// The servers of a node, except those for peers and for the client protocol.
     private struct Servers {
-        var clients: ClientServer?
         var metrics: MetricsServer?
         var gateways: [(name: String, service: any Service)] = []
     }
@@ -24,7 +21,8 @@ package final class DaemonNode: Service {
     /// The settings in effect. `reload` changes them.
     package var configuration: NodeConfiguration { current.withLock { $0 } }
     package let raft: Raft<AnyStateMachine>
-    let metrics: NodeMetrics
+    /// The part that every node has, also one that is embedded in another program.
+    let service: RaftService<AnyStateMachine>
     let tracer: RaftTracer
     let reporter: ServiceReporter
     /// The certificates for connections over TCP; nil if the settings have none.
@@ -36,7 +34,7 @@ package final class DaemonNode: Service {
     private let threads: NodeThreads
 
     private init(
-        _ context: ModuleContext, raft: Raft<AnyStateMachine>, metrics: NodeMetrics, servers: Servers,
+        _ context: ModuleContext, raft: Raft<AnyStateMachine>, service: RaftService<AnyStateMachine>, servers: Servers,
         reporter: ServiceReporter, threads: NodeThreads
     ) {
         current = Mutex(context.configuration)
@@ -44,13 +42,13 @@ package final class DaemonNode: Service {
         tracer = context.tracer
         certificates = context.certificates
         self.raft = raft
-        self.metrics = metrics
+        self.service = service
         self.servers = servers
         self.reporter = reporter
         self.threads = threads
     }
 
-    var clients: ClientServer? { servers.clients }
+    var metrics: NodeMetrics { service.metrics }
 
     func adopt(_ change: (inout NodeConfiguration) -> Void) { current.withLock { change(&$0) } }
 
@@ -122,54 +120,42 @@ package final class DaemonNode: Service {
         }
         raft.setMemberAddresses(
             Dictionary(configuration.members.map { ($0.id, [$0.address]) }, uniquingKeysWith: { $0 + $1 }))
-        let metrics = NodeMetrics(raft: raft, tracer: tracer, certificates: context.certificates)
+        let raftService = makeService(of: raft, machine: machineModule, context: context)
         var servers = Servers()
         do {
-            servers.clients = try await serveClients(
-                of: raft, machine: machineModule, metrics: metrics, context: context, inherited: inherited.clients,
-                threads: threads)
+            try await raftService.clients.start(
+                listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             servers.gateways = try configuration.gateways.map { name in
                 (name, try registry.gateway(name).make(context, raft))
             }
-            servers.metrics = try await serveMetrics(metrics, of: raft, context: context, threads: threads)
+            servers.metrics = try await serveMetrics(raftService.metrics, of: raft, context: context, threads: threads)
             return DaemonNode(
-                context, raft: raft, metrics: metrics, servers: servers, reporter: reporter, threads: threads)
+                context, raft: raft, service: raftService, servers: servers, reporter: reporter, threads: threads)
         } catch {
-            await servers.clients?.shutdown()
-            await raft.shutdown()
+            await raftService.shutdown()
             await threads.end()
             throw error
         }
     }
 
-    private static func serveClients(
-        of raft: Raft<AnyStateMachine>, machine: MachineModule, metrics: NodeMetrics, context: ModuleContext,
-        inherited: [RaftAddress: Int32], threads: NodeThreads
-    ) async throws -> ClientServer {
-        // A node without an address for clients needs the server too: other members relay requests to it.
+    private static func makeService(
+        of raft: Raft<AnyStateMachine>, machine: MachineModule, context: ModuleContext
+    ) -> RaftService<AnyStateMachine> {
         let configuration = context.configuration
-        var limits = ClientLimits(maximumCommandBytes: configuration.raft.maximumCommandBytes)
+        var limits = ClientLimits(configuration.raft)
         limits.allowInsecureTCP = configuration.clientsAllowInsecureTCP
         limits.maximumSockets = DescriptorBudget(for: configuration).clientSockets
         if !configuration.clientsListen.isEmpty {
             limits.maximumConnections = maximumClients(configuration, tracer: context.tracer)
         }
-        limits.maximumSessions = max(1, configuration.raft.maximumSessions / 4)
-        limits.drainTimeout = .nanoseconds(Int64(configuration.clientsDrain))
-        let clients = ClientServer(
-            raft: raft, eventLoop: threads.environment.eventLoop, tracer: context.tracer.scoped(to: "clients"),
-            limits: limits, certificates: context.certificates, json: machine.json, metrics: metrics)
-        if let transport = raft.host.transport as? ChannelTransport {
-            clients.relay(over: transport, electionTimeout: configuration.raft.electionTimeout.upperBound)
-        }
-        do {
-            try await clients.start(
-                listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited)
-            return clients
-        } catch {
-            await clients.shutdown()
-            throw error
-        }
+        limits.drainTimeout = .nanoseconds(configuration.clientsDrain)
+        var options = RaftServiceOptions()
+        options.handoverTimeout = .nanoseconds(configuration.handover)
+        options.metricsInterval = .nanoseconds(configuration.metricsInterval)
+        let members = configuration.bootstrap ? configuration.members.map { ($0.id, $0.address) } : []
+        return RaftService(
+            raft, bootstrap: Dictionary(members, uniquingKeysWith: { $1 }),
+            serving: .init(json: machine.json, limits: limits, certificates: context.certificates), options: options)
     }
 
     private static func serveMetrics(
@@ -195,50 +181,14 @@ package final class DaemonNode: Service {
     /// Runs until the node is shut down or stops itself.
     /// - Throws: `RaftError` if the node stopped itself.
     package func run() async throws {
-        let failure = await withTaskGroup(of: End.self) { group in
-            group.addTask { .stopped(await self.raft.waitUntilStopped()) }
-            group.addTask {
-                // This throws if the task is cancelled, which also means that the node should stop.
-                try? await gracefulShutdown()
-                return .asked
-            }
-            if configuration.bootstrap {
-                group.addTask {
-                    await self.form()
-                    return .formed
-                }
-            }
-            // A program that has a metrics backend has set it before it runs the node.
-            let backend = MetricsSystem.factory
-            if !(backend is NOOPMetricsHandler) {
-                group.addTask {
-                    await self.publish(to: backend)
-                    return .serving
-                }
-            }
-            group.addTask {
-                await self.reportWhenServing()
-                return .serving
-            }
-            var failure: RaftError?
-            ending: for await end in group {
-                switch end {
-                case .formed, .serving: continue
-                case .stopped(let error):
-                    failure = error
-                    self.reporter.stop(error)
-                case .asked:
-                    self.reporter.stop()
-                    await self.handOver()
-                }
-                break ending
-            }
-            group.cancelAll()
-            // This ends the remaining tasks, because a stopped node answers all calls.
-            await self.shutdown()
-            return failure
+        async let _ = reportWhenServing()
+        do {
+            try await service.run(willStop: reporter.stop)
+        } catch {
+            await shutdown()
+            throw error
         }
-        if let failure { throw failure }
+        await shutdown()
     }
 
     /// The node, followed by its gateways. A `ServiceGroup` stops the last service first, so that gateways end before
@@ -273,47 +223,9 @@ package final class DaemonNode: Service {
     /// Closes everything without handing over leadership. Further calls have no effect.
     package func shutdown() async {
         await servers.metrics?.shutdown()
-        await servers.clients?.shutdown()
-        await raft.shutdown()
+        await service.shutdown()
         await threads.end()
         reporter.end()
         tracer.flush()
-    }
-
-    private func publish(to backend: any MetricsFactory) async {
-        let exporter = RaftMetricsExporter(
-            dimensions: [("node", "\(configuration.id)")], factory: backend
-        ) { [metrics] in await metrics.report() }
-        await exporter.run(every: .nanoseconds(configuration.metricsInterval))
-    }
-
-    private enum End: Sendable {
-        case asked
-        case stopped(RaftError?)
-        case formed
-        case serving
-    }
-
-    /// Takes part in forming a new cluster, unless this node already belonged to one (rule M9). The member with the
-    /// lowest id asks the others until all have answered. If one refuses, this is recorded, and the node runs without a
-    /// cluster.
-    private func form() async {
-        let metrics = await raft.status()
-        guard metrics.cluster == nil, metrics.lastIndex == .zero else { return }
-        var members: [NodeID: [String]] = [:]
-        for member in configuration.members { members[member.id] = [member.address] }
-        let completion = AsyncStream.makeStream(of: Result<ClusterID, RaftError>.self)
-        raft.bootstrap(members) { result in
-            completion.continuation.yield(result)
-            completion.continuation.finish()
-        }
-        // The loop ends with the result, or when the task is cancelled.
-        for await result in completion.stream {
-            guard case .failure(let error) = result else { return }
-            // Other errors have been recorded already.
-            if error.code == .configuration {
-                tracer.error(.formationRefused, "\(error)", fields: [.reason(error.message)])
-            }
-        }
     }
 }

@@ -80,5 +80,4 @@ enum ServiceAlarm {
     static let timeout: UInt64 = 2
     static let watchdog: UInt64 = 3
     static let status: UInt64 = 4
-    static let handover: UInt64 = 5
 }

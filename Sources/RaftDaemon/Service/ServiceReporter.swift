@@ -40,7 +40,7 @@ final class ServiceReporter: Sendable {
     private let notifier: ServiceNotifier?
     private let watchdogInterval: UInt64?
     /// The timers of the node's service thread.
-    let alarms = AlarmThread(name: "raft-service")
+    private let alarms = AlarmThread(name: "raft-service")
     private let tracer: RaftTracer
     private let state = Mutex(State())
 

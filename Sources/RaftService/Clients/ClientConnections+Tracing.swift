@@ -68,7 +68,9 @@ extension ClientConnections {
         guard let recorder = tracer.recorder else {
             return .error(
                 RaftError(
-                    .notSupported, "this node has no flight recorder: set tracing.recorderEvents above 0"))
+                    .notSupported,
+                    "this node has no flight recorder: set tracing.recorderEvents above 0, or give the tracer of an "
+                        + "embedded node a recorder"))
         }
         let part = recorder.read(from: first, maximumBytes: Self.recordingBytes)
         return .recording(RecordingPart(next: part.next, bytes: part.header + part.slots))

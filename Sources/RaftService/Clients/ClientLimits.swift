@@ -52,6 +52,12 @@ package struct ClientLimits: Hashable, Sendable {
         maximumRequestBytes = 4 * maximumUnfinishedBytes
     }
 
+    /// Creates limits for a node with these options.
+    package init(_ options: RaftOptions) {
+        self.init(maximumCommandBytes: options.maximumCommandBytes)
+        maximumSessions = max(1, options.maximumSessions / 4)
+    }
+
     /// `maximumSockets`, but never more than twice `maximumConnections`.
     var effectiveSockets: Int { min(2 * maximumConnections, maximumSockets) }
 }

@@ -4,7 +4,7 @@ package import RaftCore
 import RaftMembership
 package import RaftTLS
 package import RaftTracing
-package import RaftTransportUnix
+import RaftTransportUnix
 import Synchronization
 
 /// Serves clients over the client protocol (see `ClientProtocol.md`). It runs on the driver's event loop, so that a
@@ -25,7 +25,7 @@ package final class ClientServer: Sendable {
     ///   - eventLoop: The event loop of the driver of `raft`, so that requests and answers do not change threads.
     ///   - limits: The limits, made with `RaftOptions.maximumCommandBytes` of `raft`.
     ///   - json: The name of the state machine, and its translation from and to JSON.
-    package convenience init(
+    convenience init(
         raft: Raft<some StateMachine>, eventLoop: any EventLoop, tracer: RaftTracer, limits: ClientLimits,
         certificates: Certificates? = nil, json: JSONTranslator?, metrics: NodeMetrics
     ) {
@@ -96,7 +96,7 @@ package final class ClientServer: Sendable {
 
     /// Relays requests to the leader over `transport`, and serves those that other members relay (rule W11).
     /// - Parameter electionTimeout: The longest election timeout.
-    package func relay(over transport: ChannelTransport, electionTimeout: Duration) {
+    func relay(over transport: ChannelTransport, electionTimeout: Duration) {
         // A transport of a plugin may have an event loop of its own.
         guard transport.eventLoop === eventLoop else { return }
         eventLoop.execute { [hub, eventLoop] in

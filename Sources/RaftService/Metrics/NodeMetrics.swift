@@ -2,8 +2,8 @@ import RaftClient
 package import RaftCore
 package import RaftMetricsExport
 import RaftPlatform
-package import RaftTLS
-package import RaftTracing
+import RaftTLS
+import RaftTracing
 
 /// All metrics of a node: those of its `Raft`, its clients and its process. Can be used on any thread. It calls back on
 /// its own thread, because the driver has no time to format reports.
@@ -15,7 +15,7 @@ package final class NodeMetrics: Sendable {
     /// The node's status for clients.
     let status: SharedReport<RaftStatus, RaftStatus>
 
-    package init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
+    init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
         let clients = ClientTally()
         // The start time, in seconds since 1970.

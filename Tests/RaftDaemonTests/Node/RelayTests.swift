@@ -117,7 +117,7 @@ struct RelayTests {
         _ = try await cluster.nodes[0].raft.change([.remove(2)])
         let last = await cluster.nodes[0].raft.status().lastIndex
         // The node itself would not relay any more, so the test uses its connection.
-        let server = try #require(cluster.nodes[1].clients)
+        let server = cluster.nodes[1].service.clients
         let command = try Self.put(2)
         let answer = server.eventLoop.makePromise(of: ClientResponse.Kind?.self)
         server.eventLoop.execute {

@@ -42,7 +42,7 @@ struct HandoverTests {
     func handover() async throws {
         try await withCluster { nodes, sinks, leader in
             let term = await nodes[leader].raft.status().term
-            await nodes[leader].handOver()
+            await nodes[leader].service.handOver()
             let ended = sinks[leader].events(of: .transferEnded)
             #expect(ended.count == 1 && ended.first?.message.contains("was handed over to") == true)
             let successor = try #require(await nodes[leader].raft.status().leader)
@@ -54,7 +54,7 @@ struct HandoverTests {
                     to: nodes[leader].configuration.id)
             }
             // A node that is not the leader has no leadership to hand over.
-            await nodes[leader].handOver()
+            await nodes[leader].service.handOver()
             #expect(sinks[leader].events(of: .transferStarted).count == 1)
         }
     }
@@ -62,7 +62,7 @@ struct HandoverTests {
     @Test("It does not hand over if the configured time is zero")
     func none() async throws {
         try await withCluster(settings: ["node.handover=0s"]) { nodes, sinks, leader in
-            await nodes[leader].handOver()
+            await nodes[leader].service.handOver()
             #expect(sinks[leader].events(of: .transferStarted).isEmpty)
             #expect(await nodes[leader].raft.status().role == .leader)
         }
@@ -72,7 +72,7 @@ struct HandoverTests {
     func others() async throws {
         try await withCluster(settings: ["node.handover=100ms"]) { nodes, sinks, leader in
             for (position, node) in nodes.enumerated() where position != leader { await node.shutdown() }
-            await nodes[leader].handOver()
+            await nodes[leader].service.handOver()
             #expect(sinks[leader].events(of: .handoverFailed).count == 1)
         }
     }
@@ -87,7 +87,7 @@ struct HandoverTests {
                 registry: try builtins(), tracer: RaftTracer(sink: sink, level: .info))
             try await node.raft.bootstrap([1: "unix:\(directory)/1.sock"])
             try await node.raft.waitForLeader()
-            await node.handOver()
+            await node.service.handOver()
             #expect(sink.events(of: .transferStarted).isEmpty && sink.events(of: .handoverFailed).isEmpty)
             await node.shutdown()
         }

@@ -1,32 +1,31 @@
-import RaftCore
-import RaftMembership
-import RaftPlatform
-import RaftTracing
 import Synchronization
 
-extension DaemonNode {
+extension RaftService {
     /// Hands leadership over to another voter before a leader stops, so that clients do not wait for an election
-    /// (D§3.10). Returns after `node.handover` at the latest. Uses callbacks, because the task may be cancelled
-    /// already.
-    func handOver() async {
+    /// (D§3.10). Returns after `handoverTimeout` at the latest, also if the driver hangs. Uses callbacks, because the
+    /// task may be cancelled already.
+    package func handOver() async {
         raft.announceShutdown()
-        let limit = configuration.handover
-        guard limit > 0 else { return }
+        let limit = handoverTimeout.withLock { $0 }
+        guard limit > .zero else { return }
+        var timer: Task<Void, any Error>?
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            let end = FirstCall { [tracer] (failure: String?) in
+            let end = FirstCall { [tracer = raft.tracer] (failure: String?) in
                 if let failure { tracer.warning(.handoverFailed, failure, fields: [.reason(failure)]) }
                 continuation.resume()
             }
-            reporter.alarms.set(ServiceAlarm.handover, at: MonotonicClock.nanoseconds() + limit) {
-                end("no other node took over within \(Duration.nanoseconds(Int64(limit)))")
+            timer = Task {
+                // A much longer time would overflow the clock.
+                try await Task.sleep(for: min(limit, .seconds(86_400)))
+                end("no other node took over within \(limit)")
             }
-            raft.status { [self] metrics in
+            raft.status { [self] status in
                 // The only voter cannot hand over.
-                guard metrics.role == .leader, metrics.membership.voters.count > 1 else { return end(nil) }
+                guard status.role == .leader, status.membership.voters.count > 1 else { return end(nil) }
                 transfer(attempts: 2) { end($0) }
             }
         }
-        reporter.alarms.cancel(ServiceAlarm.handover)
+        timer?.cancel()
     }
 
     /// Hands leadership over to the best voter.

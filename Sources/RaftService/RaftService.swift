@@ -1,0 +1,213 @@
+import CoreMetrics
+import NIOCore
+import NIOPosix
+import RaftMetricsExport
+package import RaftTLS
+package import Synchronization
+
+/// Runs a node as a part of a server: forms the cluster, serves `raftctl`, and hands leadership over at the end.
+///
+/// ```swift
+/// let services: [any Service] = [RaftService(raft, bootstrap: members, admin: "unix:admin.sock"), application]
+/// ```
+///
+/// Put it before the services that use the node. A `ServiceGroup` stops the last service first, so they can finish
+/// their requests. The service shuts the node down when it ends, so it runs only once. See <doc:RunningANode>.
+public final class RaftService<Machine: StateMachine>: Service {
+    let raft: Raft<Machine>
+    /// The server for remote clients. A node without an address needs it too: other members relay requests to it.
+    package let clients: ClientServer
+    package let metrics: NodeMetrics
+    /// The first members of the cluster; empty if this node does not form one.
+    private let members: [NodeID: String]
+    private let admin: String?
+    private let options: RaftServiceOptions
+    /// The timeout of `options`, which a daemon can change while it runs.
+    package let handoverTimeout: Mutex<Duration>
+
+    /// Creates the service of a node.
+    ///
+    /// If the node was started without a tracer, it logs at the level of swift-log from now on, and not only warnings.
+    ///
+    /// - Parameters:
+    ///   - raft: The node, from `Raft.start`.
+    ///   - members: The first members of the cluster, and where peers reach each of them. Give each node the same ones,
+    ///     at each start. They form a cluster only if all of them are new (rule M9). A new node that is not among them
+    ///     waits until the leader adds it.
+    ///   - admin: The address for `raftctl` and `RaftClient`, such as `unix:admin.sock`; nil for none. TCP uses the
+    ///     certificates of the node's transport.
+    ///   - options: Timeouts, and the permissions of that address.
+    public convenience init(
+        _ raft: Raft<Machine>, bootstrap members: [NodeID: String] = [:], admin: String? = nil,
+        options: RaftServiceOptions = RaftServiceOptions()
+    ) {
+        raft.tracer.adoptLoggerLevel()
+        if !members.isEmpty { raft.setMemberAddresses(members.mapValues { [$0] }) }
+        var limits = ClientLimits(raft.options)
+        // The descriptors of the process belong to the program, and a node that cannot open a file stops.
+        limits.maximumConnections = 128
+        limits.drainTimeout = options.drainTimeout
+        limits.allowedUserIDs = options.allowedUserIDs
+        limits.fileMode = options.socketFileMode
+        limits.allowInsecureTCP = options.allowInsecureTCP
+        let serving = Serving(
+            json: JSONTranslator(Machine.self, named: options.machineName ?? "\(Machine.self)"), limits: limits,
+            certificates: (raft.host.transport as? ChannelTransport)?.certificates, admin: admin)
+        self.init(raft, bootstrap: members, serving: serving, options: options)
+    }
+
+    /// The settings of the server for remote clients.
+    package struct Serving {
+        let json: JSONTranslator
+        let limits: ClientLimits
+        let certificates: Certificates?
+        let admin: String?
+
+        /// - Parameter admin: The address on which `run` listens; nil if the caller starts `clients` itself.
+        package init(json: JSONTranslator, limits: ClientLimits, certificates: Certificates?, admin: String? = nil) {
+            self.json = json
+            self.limits = limits
+            self.certificates = certificates
+            self.admin = admin
+        }
+    }
+
+    package init(
+        _ raft: Raft<Machine>, bootstrap members: [NodeID: String], serving: Serving, options: RaftServiceOptions
+    ) {
+        self.raft = raft
+        self.members = members
+        self.options = options
+        admin = serving.admin
+        handoverTimeout = Mutex(options.handoverTimeout)
+        metrics = NodeMetrics(raft: raft, tracer: raft.tracer, certificates: serving.certificates)
+        // The server shares the driver's event loop, so that a request does not change threads.
+        let eventLoop = (raft.host.environment as? EventLoopEnvironment)?.eventLoop
+        clients = ClientServer(
+            raft: raft, eventLoop: eventLoop ?? MultiThreadedEventLoopGroup.singleton.next(),
+            tracer: raft.tracer.scoped(to: "clients"), limits: serving.limits, certificates: serving.certificates,
+            json: serving.json, metrics: metrics)
+        if let transport = raft.host.transport as? ChannelTransport {
+            clients.relay(over: transport, electionTimeout: raft.options.electionTimeout.upperBound)
+        }
+    }
+
+    // MARK: Running
+
+    /// Runs until a graceful shutdown, or until the task is cancelled. The node is shut down when this function ends.
+    ///
+    /// - Throws: `RaftError` if the node stopped itself (rule D2), if the first members are not valid, or if the state
+    ///   machine halts and ``RaftServiceOptions/stopsWhenHalted`` is set. `TransportError` if the address for operators
+    ///   cannot be used.
+    public func run() async throws { try await run(willStop: { _ in }) }
+
+    /// - Parameter willStop: Called when the node begins to stop, with the error if there is one.
+    package func run(willStop: ((any Error)?) -> Void) async throws {
+        do {
+            if let admin { try await clients.start(listening: [try RaftAddress(admin)]) }
+        } catch {
+            return try await stop(.failed(error), willStop)
+        }
+        try await withThrowingTaskGroup(of: End?.self) { group in
+            group.addTask { .stopped(await self.raft.waitUntilStopped()) }
+            group.addTask {
+                // This throws if the task is cancelled, which also means that the node should stop.
+                try? await gracefulShutdown()
+                return .asked
+            }
+            group.addTask { await self.form() }
+            if options.stopsWhenHalted { group.addTask { await self.waitForHalt() } }
+            // A program that has a metrics backend has set it before it runs the node.
+            let backend = MetricsSystem.factory
+            if let interval = options.metricsInterval, !(backend is NOOPMetricsHandler) {
+                group.addTask {
+                    await self.publish(to: backend, every: interval)
+                    return nil
+                }
+            }
+            var end: End?
+            while end == nil, let result = try await group.next() { end = result }
+            // The tasks that wait for the node end with it.
+            defer { group.cancelAll() }
+            try await stop(end ?? .asked, willStop)
+        }
+    }
+
+    private func stop(_ end: End, _ willStop: ((any Error)?) -> Void) async throws {
+        willStop(end.failure)
+        if end.canHandOver { await handOver() }
+        await shutdown()
+        if let failure = end.failure { throw failure }
+    }
+
+    /// Answers the pending requests of remote clients, and shuts the node down without a handover. Further calls have
+    /// no effect.
+    package func shutdown() async {
+        await clients.shutdown()
+        await raft.shutdown()
+    }
+
+    /// The reason why the service ends.
+    private enum End: Sendable {
+        case asked
+        /// The node still runs, but the service cannot go on.
+        case failed(any Error)
+        /// The node stopped itself, or the program has shut it down.
+        case stopped(RaftError?)
+
+        var failure: (any Error)? {
+            switch self {
+            case .asked: nil
+            case .failed(let error): error
+            case .stopped(let error): error
+            }
+        }
+
+        var canHandOver: Bool { if case .stopped = self { false } else { true } }
+    }
+
+    /// Takes part in forming a new cluster, unless this node already belonged to one (rule M9).
+    ///
+    /// The member with the lowest id asks the others until all have answered. If one refuses, the node records that. It
+    /// then runs without a cluster, so that an existing cluster can add it.
+    private func form() async -> End? {
+        guard !members.isEmpty else { return nil }
+        let status = await raft.status()
+        guard status.cluster == nil, status.lastIndex == .zero else { return nil }
+        guard members[status.node] != nil else {
+            let message = "node \(status.node) is not among the first members, and waits until the leader adds it"
+            raft.tracer.notice(.configurationHint, message, fields: [.reason(message)])
+            return nil
+        }
+        guard members[0] == nil, members.count <= Membership.maximumMembers else {
+            let rule = "ids start at 1, and there are at most \(Membership.maximumMembers) members"
+            return .failed(RaftError(.configuration, "the first members cannot form a cluster: \(rule)"))
+        }
+        _ = try? await raft.bootstrap(members)
+        return nil
+    }
+
+    /// Returns when the state machine has halted; with nil if the node or the task ends before.
+    private func waitForHalt() async -> End? {
+        while true {
+            do throws(RaftError) {
+                // No entry has this index, so only an error ends the wait. Watching the status would cost each write.
+                _ = try await raft.waitForApplied(after: LogIndex(maximumWireValue))
+            } catch  where error.code == .removed {
+                guard await raft.leadership.contains(where: { $0.role != .removed }) else { return nil }
+            } catch {
+                guard error.code == .halted else { return nil }
+                let status = await raft.status()
+                let place = status.halt.map { " before entry \($0.index): \($0.reason)" } ?? ""
+                return .failed(RaftError(.halted, "the state machine of node \(status.node) has halted\(place)"))
+            }
+        }
+    }
+
+    private func publish(to backend: any MetricsFactory, every interval: Duration) async {
+        let exporter = RaftMetricsExporter(dimensions: [("node", "\(raft.host.node)")], factory: backend) { [metrics] in
+            await metrics.report()
+        }
+        await exporter.run(every: interval)
+    }
+}
