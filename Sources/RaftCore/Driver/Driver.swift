@@ -77,6 +77,7 @@ package final class Driver: Job, @unchecked Sendable {
 
     // On the driver's queue, or before the start.
     package var identity: NodeIdentity { host.identity(engine) }
+    package var hasDueTimer: Bool { applyQueue.gauge.deadline <= engine.logTime(at: now) }
     package var load: NodeLoad { calls.load }
     package func status(at now: Instant) -> RaftStatus { observer.status(engine, load, at: now) }
     func metrics(at now: Instant) -> RaftMetrics { observer.metrics(engine, load, at: now) }

@@ -49,6 +49,8 @@
         case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
         // Client sessions.
         case applyRepeated, loseSessions, expireByLocalClock, executeExpired
+        // The log's time, and timers.
+        case stampOnlyOwn, countPause, continueOtherTerm, timerTooEarly, timerWithoutBrake
         // The storage in LMDB.
         case commitWithoutSync, commitWithoutMetaSync, splitCommit, splitBatch, recoverUnverified, serveUnverified
         case ignoreDirtyFlag, writeAfterFailedCommit, ignoreFailedCommit, openWithoutLock, ignoreFullDisk

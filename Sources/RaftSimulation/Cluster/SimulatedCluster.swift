@@ -55,6 +55,7 @@ final class SimulatedCluster<Machine: StateMachine> {
             makeMachine(), watcher: NodeWatch.of(process), isInline: options.appliesInline,
             release: options.upgrade?.release(at: now))
         process.knownVersion = machine.release.version
+        process.usesTime = machine.release.usesTime
         let raft = Node(
             machine, startup, opened: opened, transport: transport, environment: environment, storageQueue: storageQueue
         )

@@ -50,6 +50,13 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
         machine.advance(to: entry)
     }
 
+    var nextTimer: CommandTimer<WatchedCommand<Machine.Command>>? {
+        machine.nextTimer.map { timer in
+            let bytes = (try? Machine.encoded(timer.command)) ?? []
+            return CommandTimer(at: timer.deadline, WatchedCommand(bytes: bytes, command: timer.command))
+        }
+    }
+
     func snapshot() throws -> (any SnapshotView)? {
         try machine.snapshot().map { WatchedView(position: position, inner: $0) }
     }

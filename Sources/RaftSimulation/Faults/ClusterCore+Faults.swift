@@ -80,6 +80,7 @@ extension ClusterCore {
 
     private func jump(_ node: SimulatedNode, by span: UInt64) {
         node.clock.jump(by: span, at: world.now)
+        properties.times.clockJumped(by: span, properties.engineOptions)
         // An earlier pause may last longer.
         node.disturbedAt = max(node.disturbedAt, world.now)
     }

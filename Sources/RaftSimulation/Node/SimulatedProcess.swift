@@ -28,6 +28,8 @@ final class SimulatedProcess: @unchecked Sendable {
     var watch: NodeWatch?
     /// The highest version of the state machine that its program knows.
     var knownVersion = 1
+    /// Whether its state machine uses the log's time.
+    var usesTime = false
 
     /// The random source of its environment.
     var random: SeededRandom

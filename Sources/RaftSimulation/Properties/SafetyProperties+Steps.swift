@@ -10,6 +10,9 @@ extension SafetyProperties {
         checkConfiguration(engine, since: seen, on: node)
         if engine.role == .leader, seen.role != .leader || seen.term != engine.term { checkLeader(engine, on: node) }
         checkLog(engine, since: seen, on: node)
+        if engine.role == .leader, engine.times.log.stampsAll, engine.log.last.index > seen.last.index {
+            times.noteAppended(by: engine, after: seen.last.index, at: world.now)
+        }
         if engine.commitIndex < seen.commitIndex {
             fail("C2", "the commit index of \(node.id) fell from \(seen.commitIndex) to \(engine.commitIndex)")
         } else if engine.commitIndex > seen.commitIndex {

@@ -47,6 +47,7 @@ final class SafetyProperties {
     /// The time when each index was committed.
     private(set) var committedAt: [Instant] = []
     var sessions = SessionOracle()
+    var times = TimeOracle()
     /// The outputs of session commands, by index.
     var outputs: [LogIndex: [UInt8]] = [:]
 

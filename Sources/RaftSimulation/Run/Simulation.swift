@@ -195,6 +195,9 @@ public final class Simulation<Work: Workload> {
             }
                 && self.cluster.leader?.seen.last.index == self.core.properties.lastCommitted
         }
+        try wait(timeout, for: "K4", otherwise: "the leader does not run a timer that is due") {
+            self.cluster.leader?.process?.driver?.hasDueTimer == false
+        }
         if plan.isOverBudget, core.nodes.contains(where: \.disk.hasLostData) { core.world.coverage.add(.enoughLeft) }
         try endCalls()
         // Messages in transit arrive. A removed node that has lost its data cannot be told, so its leader gives up on

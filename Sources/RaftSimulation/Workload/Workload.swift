@@ -42,4 +42,10 @@ public struct WorkloadRecord<Operation: Sendable, Answer: Sendable>: Sendable {
     public var invoked: UInt64
     /// The time of the answer, in simulated nanoseconds; nil if there is none.
     public var returned: UInt64?
+
+    /// Returns the record with another type of answer, for a workload that passes it on to another one.
+    package func mapAnswer<Other>(_ transform: (Answer) -> Other) -> WorkloadRecord<Operation, Other> {
+        WorkloadRecord<Operation, Other>(
+            client: client, operation: operation, answer: answer.map(transform), invoked: invoked, returned: returned)
+    }
 }

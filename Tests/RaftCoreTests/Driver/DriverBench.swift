@@ -25,8 +25,9 @@ final class DriverBench {
     init(
         _ membership: Membership = TestEngine.membership([1]), commitsInstantly: Bool = false, isInline: Bool = true,
         options: RaftOptions = RaftOptions(), marks: MarkHistory? = nil,
-        tracer: RaftTracer = .silent
+        tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil
     ) throws {
+        let machine = machine ?? ListMachine(isInline: isInline)
         self.storage = CountingStorage(commitsInstantly: commitsInstantly)
         let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), startCounter: 1, term: 1)
         let storage: any LogStorage
@@ -39,15 +40,16 @@ final class DriverBench {
         try storage.commit([
             StorageBatch(group: .first, entries: TestEngine.log([], [membership]), hardState: hard)
         ])
-        let engine = RaftEngine(
+        var engine = RaftEngine(
             options: EngineOptions(options), group: .first, hardState: hard,
             recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(.first), seed: 1)
+        engine.times.log.stampsAll = MachineRelease(of: machine).usesTime
         var startup = NodeStartup(node: 1, clusterName: "test", options: options)
         startup.tracer = tracer
         let host = NodeHost(
             startup, engine, storage: storage, storageQueue: environment.storage, transport: transport,
             environment: environment)
-        driver = Driver(ListMachine(isInline: isInline), engine, on: host, crashes: CrashCounter(), tracer: tracer) {
+        driver = Driver(machine, engine, on: host, crashes: CrashCounter(), tracer: tracer) {
             [failures] in failures.append(.failure($0))
         }
         driver.begin()

@@ -34,13 +34,16 @@ package enum SeedRun {
         if seed % 8 == 0 { plan.addUpgrade() }
         if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
         plan.end = selection.end
-        let workload = RegisterWorkload(keys: 1 + Int(seed % 5))
-        let simulation: Simulation<RegisterWorkload>
-        do {
-            simulation = try Simulation(plan, workload: workload, requirements: requirements, trace: trace)
-        } catch {
-            throw SimulationFailure(seed: seed, atStart: error)
+        func run<Work: Workload>(_ workload: Work) throws(SimulationFailure) -> SimulationReport {
+            let simulation: Simulation<Work>
+            do {
+                simulation = try Simulation(plan, workload: workload, requirements: requirements, trace: trace)
+            } catch {
+                throw SimulationFailure(seed: seed, atStart: error)
+            }
+            return try simulation.run()
         }
-        return try simulation.run()
+        let registers = RegisterWorkload(keys: 1 + Int(seed % 5))
+        return try seed % 8 == 5 ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
     }
 }

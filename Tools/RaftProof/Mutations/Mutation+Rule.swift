@@ -108,6 +108,8 @@
             case .believeUnasked: "N6"
             case .redialWithoutPause: "P5"
             case .recoverInTwoCommits: "Q1"
+            case .stampOnlyOwn, .countPause, .continueOtherTerm: "K3"
+            case .timerTooEarly, .timerWithoutBrake: "K4"
             }
         }
 

@@ -35,6 +35,10 @@
             .joinTheDead,
             // Callers only wait longer.
             .forwardFromAnywhere, .tellForwarderLater,
+            // Needs a leader that has heard from an earlier leader than that of its last entry, whose time was ahead.
+            .continueOtherTerm,
+            // Not a safety rule: it limits work.
+            .timerWithoutBrake,
         ]
 
         /// Mutations that the model checker detects, each within a second or two.
@@ -78,6 +82,7 @@
             .succeedByIndex: "SwitchTests", .forwardTruncated: "SwitchTests", .forwardCovered: "SwitchTests",
             .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
             .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
+            .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
         ]
 
         package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

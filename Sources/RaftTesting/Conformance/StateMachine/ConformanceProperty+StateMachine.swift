@@ -37,6 +37,15 @@ extension ConformanceProperty {
         "restoring", "Restoring replaces the whole state, and the restored state machine behaves like the original.")
     package static let damagedViews = ConformanceProperty(
         "damaged-views", "A truncated, overlong or unreadable snapshot is refused. No input crashes the state machine.")
+    package static let equalTimers = ConformanceProperty(
+        "equal-timers",
+        "While time passes, nodes have the same outputs, states and timers, also after a snapshot was restored.",
+        rules: "K3")
+    package static let timersMoveOn = ConformanceProperty(
+        "timers-move-on", "The commands of a timer that is due change its deadline, at the latest the hundredth.",
+        rules: "K4")
+    package static let timersRepeated = ConformanceProperty(
+        "timers-repeated", "The command of an earlier timer changes nothing while no timer is due.", rules: "K4")
     package static let formerOutputs = ConformanceProperty(
         "former-outputs", "Until the new version is in use, a command has the same output as in the former release.",
         rules: "C10")

@@ -2,7 +2,7 @@ public import RaftCore
 import RaftPlatform
 
 /// Tests a state machine: that it is deterministic, that copies are independent, and that codecs and snapshots keep
-/// everything.
+/// everything. If it uses time, the suite also lets time pass and runs its timers.
 ///
 /// ```swift
 /// let suite = StateMachineConformance(
@@ -117,6 +117,11 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             (.restoring, { try $0.restoring() }),
             (.damagedViews, { try $0.damagedViews() }),
         ]
+        if Machine.usesTime {
+            checks.append((.timersMoveOn, { try $0.timersMoveOn() }))
+            checks.append((.timersRepeated, { try $0.timersRepeated() }))
+            checks.append((.equalTimers, { try $0.equalTimers() }))
+        }
         if former != nil {
             checks.append((.formerOutputs, { try $0.formerOutputs() }))
             checks.append((.formerSnapshots, { try $0.formerSnapshots() }))

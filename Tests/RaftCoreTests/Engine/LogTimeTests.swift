@@ -1,0 +1,105 @@
+@testable import RaftCore
+import RaftMembership
+import Testing
+
+@Suite("The log's time")
+struct LogTimeTests {
+    private static let millisecond: UInt64 = 1_000_000
+
+    private static func node(log: [Term] = [], _ options: RaftOptions = RaftOptions()) throws -> TestEngine {
+        var node = try TestEngine(log: log, options: options)
+        node.engine.times.log.stampsAll = true
+        return node
+    }
+
+    private static func heartbeat(_ term: Term, milliseconds: UInt64) -> Message {
+        .heartbeat(
+            Heartbeat(
+                term: term, stream: 1, previous: .zero, leaderCommit: .zero, round: 1, time: milliseconds * millisecond)
+        )
+    }
+
+    /// Returns the stamp of the last entry, in milliseconds.
+    private static func stamp(_ node: TestEngine) -> UInt64? {
+        let last = node.engine.log.cachedEntries(from: node.engine.log.last.index, maxCount: 1)
+        return last?.extensions(at: 0)?.leaderTime.map { $0 / millisecond }
+    }
+
+    @Test("A leader stamps its no-op, commands, configurations and heartbeats at the pace of its clock (K3)")
+    func stamps() throws {
+        var leader = try Self.node()
+        leader.lead()
+        #expect(Self.stamp(leader) == 0)
+        leader.settle([2])
+        leader.pass(milliseconds: 7)
+        _ = leader.propose([[1]])
+        #expect(Self.stamp(leader) == 7)
+        leader.settle([2])
+        leader.pass(milliseconds: 2)
+        leader.change(TestEngine.added(4, as: .learner))
+        #expect(leader.engine.effective.id == leader.engine.log.last && Self.stamp(leader) == 9)
+        let began = leader.now
+        let sent = leader.beat([2], times: 40).heartbeats.last?.time
+        #expect(sent == 9 * Self.millisecond + (leader.now - began) + 1)
+    }
+
+    @Test("Without a state machine that uses time, neither entries nor heartbeats have it (K3)")
+    func unused() throws {
+        var leader = try TestEngine.leader()
+        _ = leader.propose([[1]])
+        #expect(Self.stamp(leader) == nil)
+        #expect(leader.beat([2]).heartbeats.map(\.time) == [nil, nil])
+    }
+
+    @Test("A new leader goes on from the last heartbeat, and does not count the election (K3)")
+    func election() throws {
+        var node = try Self.node(log: [2])
+        node.receive(Self.heartbeat(2, milliseconds: 5000))
+        node.persist()
+        node.pass(milliseconds: 60_000)
+        #expect(node.engine.logTime(at: node.now) == 5000 * Self.millisecond + node.engine.options.heartbeatInterval)
+        node.lead()
+        #expect(Self.stamp(node) == 5000)
+    }
+
+    @Test("A leader goes on from the applied entries if they are later (K3)")
+    func applied() throws {
+        var leader = try Self.node(log: [2])
+        leader.lead()
+        leader.engine.times.log.catchUp(withApplied: 800 * Self.millisecond)
+        _ = leader.propose([[1]])
+        leader.pass(milliseconds: 3)
+        _ = leader.propose([[2]])
+        #expect(Self.stamp(leader) == 803)
+    }
+
+    /// K3: a leader does not count a pause of its own that is longer than an election timeout.
+    static func skipsPause(_ options: RaftOptions) throws -> Bool {
+        var leader = try node(options)
+        leader.lead()
+        leader.pass(milliseconds: 60_000)
+        _ = leader.propose([[1]])
+        return stamp(leader) == 0
+    }
+
+    /// K3: the leader of term 2 went on counting while term 3 began, so its time is ahead of that term's entries.
+    static func ignoresOtherTerm(_ options: RaftOptions) throws -> Bool {
+        var node = try node(log: [2], options)
+        node.receive(heartbeat(2, milliseconds: 5000))
+        node.receive(node.append(3, after: node.engine.log.last, [3]), from: 3)
+        node.persist()
+        node.lead()
+        return stamp(node) == 0
+    }
+
+    @Test(
+        "A heartbeat keeps its time on the wire, with and without an obstacle",
+        arguments: [nil, ForwardingObstacle.halted])
+    func wire(obstacle: ForwardingObstacle?) throws {
+        let heartbeat = Heartbeat(
+            term: 2, stream: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle, time: 12345)
+        let envelope = Envelope(
+            group: .first, from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeat(heartbeat))
+        #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
+    }
+}

@@ -1,0 +1,66 @@
+import RaftCore
+import RaftTesting
+import Testing
+
+@Suite("The conformance suite of state machines with timers")
+struct BrokenTimerTests {
+    enum Fault: CaseIterable { case staysDue, trustsTheTimer, losesTheDeadline }
+
+    /// Command N holds something for N seconds. Command 0 is the timer's.
+    struct Hold: StateMachine {
+        static let usesTime = true
+        let fault: Fault?
+        var deadline: Duration?
+        var now = Duration.zero
+
+        var nextTimer: CommandTimer<Int>? { deadline.map { CommandTimer(at: $0, 0) } }
+
+        mutating func advance(to entry: EntryPosition) { now = entry.time }
+
+        mutating func apply(_ seconds: Int) {
+            if seconds > 0 {
+                deadline = now + .seconds(seconds)
+            } else if fault == .trustsTheTimer || fault != .staysDue && deadline ?? now <= now {
+                deadline = nil
+            }
+        }
+
+        struct View: SnapshotView {
+            let deadline: Duration?
+            func write(to sink: SnapshotSink) throws { try sink.encode(deadline) }
+        }
+
+        func snapshot() -> (any SnapshotView)? { View(deadline: fault == .losesTheDeadline ? nil : deadline) }
+
+        mutating func restore(from source: SnapshotSource) throws { deadline = try source.decode() }
+    }
+
+    @Test(
+        "Each mistake with a timer breaks its property (K3, K4)",
+        arguments: zip(Fault.allCases, ["timers-move-on", "timers-repeated", "equal-timers"]))
+    func found(fault: Fault, property: String) async throws {
+        func check(_ fault: Fault?) async throws {
+            var options = StateMachineConformanceOptions()
+            (options.runs, options.commands) = (1, 100)
+            let suite = StateMachineConformance(
+                options: options, make: { Hold(fault: fault) }, command: { 1 + $0.index(below: 9) },
+                state: { $0.deadline })
+            try await suite.check(only: [property]).requireConformance()
+        }
+        try await check(nil)
+        await #expect(throws: (any Error).self) { try await check(fault) }
+    }
+
+    @Test("A timer without the log's time is reported")
+    func withoutTime() async {
+        struct Forgetful: StateMachine {
+            var nextTimer: CommandTimer<Int>? { CommandTimer(at: .seconds(1), 0) }
+            func apply(_ command: Int) {}
+        }
+        let suite = StateMachineConformance(make: { Forgetful() }, command: { _ in 1 }, state: { _ in 0 })
+        let error = await #expect(throws: (any Error).self) {
+            try await suite.check(only: ["refusals"]).requireConformance()
+        }
+        #expect(error.map { "\($0)" }?.contains("usesTime") == true)
+    }
+}

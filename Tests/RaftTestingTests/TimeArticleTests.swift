@@ -1,0 +1,94 @@
+import RaftCore
+import RaftMembership
+import RaftTesting
+import TestHelpers
+import Testing
+
+/// The guide "Time, timers and outputs".
+@Suite("The article about time", .timeLimit(.minutes(2)))
+struct TimeArticleTests {
+    struct Holds: StateMachine, Codable {
+        enum Command: Codable, Sendable {
+            case hold(String)
+            case expire
+        }
+
+        static let usesTime = true
+
+        private(set) var deadlines: [String: Duration] = [:]
+        private var now = Duration.zero
+
+        var nextTimer: CommandTimer<Command>? { deadlines.values.min().map { CommandTimer(at: $0, .expire) } }
+
+        mutating func advance(to entry: EntryPosition) { now = entry.time }
+
+        /// Returns the names whose holds have ended.
+        mutating func apply(_ command: Command) -> [String] {
+            let ended = deadlines.filter { $0.value <= now }.keys.sorted()
+            for name in ended { deadlines[name] = nil }
+            if case .hold(let name) = command { deadlines[name] = now + .seconds(30) }
+            return ended
+        }
+    }
+
+    private static func follow(
+        _ raft: some RaftNode<Holds>, show: ([String: Duration]) -> Void, announce: ([String]) -> Void
+    ) async throws {
+        let outputs = raft.outputs
+        show(try await raft.read { $0.deadlines })
+        for await event in outputs {
+            switch event {
+            case .output(let ended, _): announce(ended)
+            case .gap: show(try await raft.read { $0.deadlines })
+            }
+        }
+    }
+
+    @Test("A timer of a test cluster runs at its deadline (K4)")
+    func timer() async throws {
+        let holds = TestCluster(Holds())
+        _ = try await holds.propose(.hold("seat 7"))
+        holds.advance(by: .seconds(29))
+        #expect(holds.machine.deadlines.count == 1)
+        holds.advance(by: .seconds(1))
+        #expect(holds.machine.deadlines.isEmpty)
+    }
+
+    @Test("A reader sees the output of a timer, and a node tells the time that is left")
+    func outputs() async throws {
+        let raft = TestCluster(Holds())
+        _ = try await raft.propose(.hold("seat 7"))
+        raft.advance(by: .seconds(10))
+        func timeLeft(_ raft: some RaftNode<Holds>) async throws -> Duration? {
+            let deadline = try await raft.read { $0.deadlines["seat 7"] }
+            let now = try await raft.logTime()
+            let left = deadline.map { max($0 - now, .zero) }
+            return left
+        }
+        #expect(try await timeLeft(raft) == .seconds(20))
+        let reader = Task {
+            var announced: [String] = []
+            try await Self.follow(raft) { _ in
+                raft.advance(by: .seconds(3600))
+            } announce: {
+                announced += $0
+                withUnsafeCurrentTask { $0?.cancel() }
+            }
+            return announced
+        }
+        #expect(try await reader.value == ["seat 7"])
+    }
+
+    @Test("Its state machine conforms, and its examples are word for word in the tests")
+    func examples() async throws {
+        let suite = StateMachineConformance(
+            make: { Holds() }, command: { .hold("seat \($0.index(below: 9))") }, state: { $0.deadlines })
+        try await suite.check().requireConformance()
+        let article = try Article("Sources/RaftCore/Documentation.docc/TimeAndOutputs.md")
+        let source = try Article("Tests/RaftTestingTests/TimeArticleTests.swift")
+        #expect(article.examples.count == 4)
+        for example in article.examples {
+            #expect(source.holds(example), "not compiled as it stands:\n\(example)")
+        }
+    }
+}
