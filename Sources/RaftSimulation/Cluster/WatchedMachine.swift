@@ -11,6 +11,8 @@ protocol MachineWatcher: AnyObject {
     /// Called with the output of the command at `index`; nil if the state machine's outputs have no codec.
     func applied(at index: LogIndex, _ output: () -> [UInt8]?)
     func restored(to index: LogIndex)
+    /// Called with the encoded command of each timer that the node sees.
+    func hasTimer(_ bytes: [UInt8])
 }
 
 struct WatchedCommand<Command: Sendable>: Sendable {
@@ -53,6 +55,7 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
     var nextTimer: CommandTimer<WatchedCommand<Machine.Command>>? {
         machine.nextTimer.map { timer in
             let bytes = (try? Machine.encoded(timer.command)) ?? []
+            watcher.watcher?.hasTimer(bytes)
             return CommandTimer(at: timer.deadline, WatchedCommand(bytes: bytes, command: timer.command))
         }
     }

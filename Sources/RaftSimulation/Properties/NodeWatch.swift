@@ -98,6 +98,8 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         process.cluster.properties.noteOutput(output(), at: index, of: process.node.id)
     }
 
+    func hasTimer(_ bytes: [UInt8]) { process.cluster.properties.times.timerCommands.insert(bytes) }
+
     /// Called when a state was read from a snapshot of this node. It replaces the state machine's state before anything
     /// more is applied.
     func restored(to index: LogIndex) {

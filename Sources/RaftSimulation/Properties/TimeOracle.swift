@@ -3,6 +3,8 @@ import RaftMembership
 
 /// The true time at which each entry was appended, to check the log's time against it (rule K3).
 struct TimeOracle {
+    /// The commands that timers have had. They are in the log although no client has proposed them (rule K4).
+    var timerCommands: Set<[UInt8]> = []
     /// The time on a clock that is as fast as any node's may be, when a leader appended each entry.
     private var appended: [LogID: UInt64] = [:]
     /// The log's time of each entry that a state machine has reached.

@@ -316,6 +316,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             // A command of a session may be in the log several times, and is applied once (rules W4, W6).
             if let fate = core.properties.sessionFate(at: entry.firstIndex), fate != .executed { continue }
             let payload = entry.withPayload(at: 0) { [UInt8]($0) }
+            if core.properties.times.timerCommands.contains(payload) { continue }
             allowed[payload, default: 0] -= 1
             if allowed[payload, default: 0] < 0 {
                 throw Violation(
