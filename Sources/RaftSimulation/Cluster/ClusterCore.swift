@@ -15,6 +15,8 @@ final class ClusterCore: @unchecked Sendable {
     let nodes: [SimulatedNode]
     let properties: SafetyProperties
     var greetings: Greetings
+    /// A clock that runs as fast as the fastest node's, and jumps with each.
+    var fastestClock: SimulatedClock
     /// Whether the user's storage holds the data. The disk images then only record what it should contain.
     var hasOwnStorage = false
     /// Whether the faults are over.
@@ -53,7 +55,9 @@ final class ClusterCore: @unchecked Sendable {
             let drift = min(options.clockDrift, 100) * 1000
             node.clock.run(at: clocks.next(in: 1_000_000 - drift...1_000_000 + drift), from: now)
         }
+        fastestClock = SimulatedClock(now: now, offset: 0)
         properties = SafetyProperties(world: world, nodes: nodes, options: options)
+        followFastestClock()
         world.deliver = { [unowned self] in deliver($0) }
         if options.isFormed { try form(&random) }
     }
@@ -85,6 +89,9 @@ final class ClusterCore: @unchecked Sendable {
         }
         properties.assumeCommitted(entry)
     }
+
+    /// Sets the rate of `fastestClock`, after that of a node has changed.
+    func followFastestClock() { fastestClock.run(at: nodes.map(\.clock.rate).max() ?? 1_000_000, from: world.now) }
 
     // MARK: Processes
 

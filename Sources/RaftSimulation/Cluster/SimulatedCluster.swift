@@ -12,6 +12,8 @@ final class SimulatedCluster<Machine: StateMachine> {
     typealias Node = Raft<WatchedMachine<Machine>>
 
     let core: ClusterCore
+    /// The workload's observers of applied commands.
+    var commandObservers: [(AppliedCommand<Machine>) -> Void] = []
     private let makeMachine: () -> Machine
     private let makeStorage: ((NodeID, SimulatedFiles) throws -> any LogStorage)?
 
@@ -51,9 +53,10 @@ final class SimulatedCluster<Machine: StateMachine> {
         if opened.recovered.terms.last.index > 1 { core.world.coverage.add(.recoveredEntries) }
         let transport = SimulatedTransport(process: process)
         startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, clock: { 0 })
-        let machine = WatchedMachine(
+        var machine = WatchedMachine(
             makeMachine(), watcher: NodeWatch.of(process), isInline: options.appliesInline,
             release: options.upgrade?.release(at: now))
+        machine.observer = Callback { [unowned self] in for observer in commandObservers { observer($0) } }
         process.knownVersion = machine.release.version
         process.usesTime = machine.release.usesTime
         let raft = Node(

@@ -27,6 +27,9 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
     private(set) var position = LogIndex.zero
     private let watcher: Watcher
     let isInline: Bool
+    /// The workload's observer of commands, and the entry that is being applied.
+    var observer: Callback<AppliedCommand<Machine>>?
+    private var entry = EntryPosition(index: .zero)
 
     /// Unchecked, because a simulation is confined to one thread.
     struct Watcher: @unchecked Sendable { weak var watcher: (any MachineWatcher)? }
@@ -41,13 +44,24 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
 
     mutating func apply(_ command: WatchedCommand<Machine.Command>) throws -> Machine.Output {
         try watcher.watcher?.willApply(command.bytes, at: position)
-        let output = try machine.apply(command.command)
-        watcher.watcher?.applied(at: position) { try? Machine.encoded(output: output) }
-        return output
+        do {
+            let output = try machine.apply(command.command)
+            watcher.watcher?.applied(at: position) { try? Machine.encoded(output: output) }
+            report(command, .success(output))
+            return output
+        } catch let refusal as CommandRefused {
+            report(command, .failure(RaftError(refusal: refusal)))
+            throw refusal
+        }
+    }
+
+    private func report(_ command: WatchedCommand<Machine.Command>, _ result: Result<Machine.Output, RaftError>) {
+        observer?(AppliedCommand(position: entry, command: command.command, result: result, machine: machine))
     }
 
     mutating func advance(to entry: EntryPosition) {
         position = entry.index
+        self.entry = entry
         watcher.watcher?.advanced(to: entry)
         machine.advance(to: entry)
     }
@@ -85,6 +99,34 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> WatchedCommand<Machine.Command> {
         WatchedCommand(bytes: [UInt8](bytes), command: try Machine.decodeCommand(bytes))
     }
+}
+
+// Queries and streams are those of the user's state machine.
+extension WatchedMachine {
+    typealias Query = Machine.Query
+    typealias Answer = Machine.Answer
+
+    func answer(_ query: Query) throws -> Answer { try machine.answer(query) }
+
+    func stream(_ cursor: Query, after wakeUp: StreamWakeUp) throws -> StreamPart<Query, Answer> {
+        try machine.stream(cursor, after: wakeUp)
+    }
+
+    var streamPosition: Int64 { machine.streamPosition }
+
+    func changedKeys(after position: Int64) -> [[UInt8]]? { machine.changedKeys(after: position) }
+
+    static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws {
+        try Machine.encodeQuery(query, into: &bytes)
+    }
+
+    static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> Query { try Machine.decodeQuery(bytes) }
+
+    static func encodeAnswer(_ answer: Answer, into bytes: inout [UInt8]) throws {
+        try Machine.encodeAnswer(answer, into: &bytes)
+    }
+
+    static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer { try Machine.decodeAnswer(bytes) }
 }
 
 private struct WatchedView: SnapshotView {

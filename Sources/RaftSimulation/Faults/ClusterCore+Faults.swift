@@ -25,7 +25,9 @@ extension ClusterCore {
         case .rotUnnoticed, .rotUnderRepair, .rotStranded: strikeRepair(fault, on: node, leader: leader)
         case .slowDisk, .hangingDisk, .failingSync, .fullDisk: strikeDisk(fault, fault.salt % 3 == 0 ? leader : node)
         case .clockJump: jump(node, by: fault.span)
-        case .clockDrift: node.clock.run(at: 900_000 + fault.salt % 200_001, from: world.now)
+        case .clockDrift:
+            node.clock.run(at: 900_000 + fault.salt % 200_001, from: world.now)
+            followFastestClock()
         case .machineFailure:
             // Sometimes every state machine fails.
             for node in fault.salt % 4 == 0 ? nodes : [node] {
@@ -81,6 +83,7 @@ extension ClusterCore {
     private func jump(_ node: SimulatedNode, by span: UInt64) {
         node.clock.jump(by: span, at: world.now)
         properties.times.clockJumped(by: span, properties.engineOptions)
+        fastestClock.jump(by: span, at: world.now)
         // An earlier pause may last longer.
         node.disturbedAt = max(node.disturbedAt, world.now)
     }
@@ -198,6 +201,7 @@ extension ClusterCore {
             _ = correctMachine(of: node)
             start(node)
         }
+        followFastestClock()
         reconnect()
     }
 }

@@ -43,6 +43,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     let cluster: SimulatedCluster<Work.Machine>
     let core: ClusterCore
+    let world: SimulatedWorld<Work.Machine>
     private var workload: Work
     private let plan: SimulationPlan
     var clients: [Client]
@@ -56,6 +57,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     init(_ cluster: SimulatedCluster<Work.Machine>, _ workload: Work, plan: SimulationPlan) {
         self.cluster = cluster
         core = cluster.core
+        world = SimulatedWorld(cluster)
         self.workload = workload
         self.plan = plan
         clients = (0..<plan.clients).map { client in
@@ -67,10 +69,11 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
 
     func start() {
         isRunning = true
+        workload.start(in: world)
         for client in clients.indices { next(client) }
     }
 
-    func stop() { isRunning = false }
+    func stop() { (isRunning, world.isEnding) = (false, true) }
 
     private func next(_ client: Int) {
         guard isRunning else { return }
@@ -179,6 +182,8 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
             // Repeated session commands may be in the log without being applied.
             if calls[number].session == nil { rejected.append(payload) }
             reject(number, error)
+        case .failure(let error) where error.code == .refused:
+            settle(number, workload.answer(to: operation, refusal: error))
         case .failure:
             core.world.coverage.add(.proposalUnknown)
             settle(number, nil)
@@ -309,7 +314,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     /// Checks what the clients saw.
     /// - Throws: a one-line description of the violation.
     func judge() throws {
-        var allowed: [[UInt8]: Int] = [:]
+        var allowed = world.proposed
         for call in calls { if let payload = call.payload { allowed[payload, default: 0] += 1 } }
         for payload in rejected { allowed[payload, default: 0] -= 1 }
         for entry in core.properties.committed where entry.kind(at: 0) == .command {

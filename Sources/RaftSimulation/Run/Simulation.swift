@@ -56,7 +56,7 @@ public final class Simulation<Work: Workload> {
             seed: plan.seed, time: cluster.now, completedOperations: clients.completed,
             unknownOperations: clients.unknown, faults: faultsDone, leaderChanges: core.properties.leaderChanges,
             entries: core.properties.committed.count, events: core.world.eventCount,
-            fingerprint: core.world.trace.fingerprint, coverage: core.world.coverage)
+            fingerprint: core.world.trace.fingerprint, counts: clients.world.counts, coverage: core.world.coverage)
     }
 
     // MARK: Trouble
@@ -206,7 +206,12 @@ public final class Simulation<Work: Workload> {
         let electionTimeouts: UInt64 = isLeaving ? 17 : 8
         try core.world.run(
             for: 3 * second + electionTimeouts * plan.cluster.raft.electionTimeout.upperBound.nanoseconds)
+        if cluster.leader?.process?.usesTime == true {
+            // The command of a timer may be on its way.
+            try core.world.run(for: 5 * second) { self.core.restlessness(of: self.sound) == nil }
+        }
         if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
+        clients.world.hasRecovered = true
     }
 
     /// Waits until all calls have ended. A forwarded command may wait for thirty election timeouts, and a little longer
@@ -264,5 +269,6 @@ public final class Simulation<Work: Workload> {
         } catch {
             throw violation("linearizability", "\(error)")
         }
+        if let found = core.world.violation { throw found }
     }
 }

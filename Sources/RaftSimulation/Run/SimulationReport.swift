@@ -15,6 +15,8 @@ public struct SimulationReport: Sendable {
     package var events: Int
     /// A hash of all events. Equal for identical runs.
     public var fingerprint: UInt64
+    /// The number of times that each situation occurred which the workload counts.
+    public var counts: [String: Int]
     package var coverage: Coverage
 }
 

@@ -14,6 +14,11 @@ public protocol Workload<Machine>: SendableMetatype {
     /// Returns the state machine before any command.
     func makeMachine() -> Machine
 
+    /// Starts actors and observers, before the first operation. Default: does nothing.
+    ///
+    /// A workload that shares state with them is best a class.
+    mutating func start(in world: SimulatedWorld<Machine>)
+
     /// Returns the next operation of a client. Use only `random` for random choices.
     mutating func nextOperation(of client: Int, using random: inout SeededRandom) -> Operation
 
@@ -23,12 +28,20 @@ public protocol Workload<Machine>: SendableMetatype {
     /// Returns the client's answer from the state machine's output.
     func answer(to operation: Operation, output: Machine.Output) -> Answer
 
+    /// Returns the client's answer if the state machine has refused the command. Default: nil, for no answer.
+    func answer(to operation: Operation, refusal: RaftError) -> Answer?
+
     /// Returns the answer to an operation that only reads.
     func answer(to operation: Operation, reading machine: Machine) -> Answer
 
     /// Checks what all clients saw. Rejected operations are left out, because they never took effect.
     /// - Throws: a one-line description of the violation.
     func check(_ history: [WorkloadRecord<Operation, Answer>]) throws
+}
+
+extension Workload {
+    public mutating func start(in world: SimulatedWorld<Machine>) {}
+    public func answer(to operation: Operation, refusal: RaftError) -> Answer? { nil }
 }
 
 /// One operation of one client.

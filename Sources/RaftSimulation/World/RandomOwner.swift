@@ -20,6 +20,8 @@ enum RandomOwner: UInt64 {
     case confusedNode
     /// The time of an upgrade.
     case upgrade
+    /// An actor of a workload.
+    case actor
 }
 
 extension SeededRandom {

@@ -15,6 +15,7 @@ final class TraceRecorder {
         case ended(NodeID, String)
         case fault(String)
         case call(Int, String)
+        case actor(Int, String)
         case event(NodeID, String)
         case violation(String, String)
     }
@@ -61,7 +62,7 @@ final class TraceRecorder {
             mix(node.rawValue)
             mix(why)
         case .fault(let what): mix(what)
-        case .call(let client, let what):
+        case .call(let client, let what), .actor(let client, let what):
             mix(UInt64(client))
             mix(what)
         case .event(let node, let what):
@@ -105,6 +106,7 @@ final class TraceRecorder {
         case .ended(let node, let why): "\(node) ends: \(why)"
         case .fault(let what): "fault: \(what)"
         case .call(let client, let what): "client \(client) \(what)"
+        case .actor(let number, let what): "actor \(number) \(what)"
         case .event(let node, let what): "\(node): \(what)"
         case .violation(let property, let what): "VIOLATION of \(property): \(what)"
         }

@@ -34,11 +34,11 @@ struct ArticleTests {
         try cluster.pass(.seconds(60))
 
         let folder = "Tests/RaftSimulationTests/Simulation"
-        let sources = try [Article("\(folder)/ArticleTests.swift"), Article("\(folder)/LogFile.swift")]
+        let sources = try ["ArticleTests", "ActorTests", "LogFile"].map { try Article("\(folder)/\($0).swift") }
         let examples =
             try Article("Sources/RaftSimulation/Documentation.docc/Simulating.md").examples
             + Article("Tools/RaftProof/Documentation.docc/Scenarios.md").examples
-        #expect(examples.count == 5)
+        #expect(examples.count == 6)
         for example in examples {
             #expect(sources.contains { $0.holds(example) }, "not compiled as it stands:\n\(example)")
         }
