@@ -4,27 +4,63 @@ extension KeyValueMachine: StateMachine {
     /// The name that a cluster records: `keyvalue`.
     public static var name: String { "keyvalue" }
 
-    /// Always true, because a command takes only about a microsecond.
+    /// Always true, because leases and the age of the history follow the log's time.
+    public static var usesTime: Bool { true }
+
+    /// Always true, because a usual command takes only about a microsecond.
     public var isInline: Bool { true }
 
-    /// Returns a `KeyValueSnapshot`, which costs one reference.
-    public func snapshot() -> (any SnapshotView)? { KeyValueSnapshot(tree: tree, restoration: restoration) }
-
-    /// Replaces all keys. Frees the old ones first, so that memory is never needed for both. After an error the state
-    /// machine is empty.
-    /// - Throws: `StorageError` for a body that is not in the format of `KeyValueSnapshot`, or the error that the
-    ///   source throws.
-    public mutating func restore(from source: SnapshotSource) throws {
-        self = KeyValueMachine()
-        (tree, restoration) = try KeyValueSnapshot.read(from: source)
+    /// The next ``KeyValueCommand/tick``: when a lease ends, history becomes too old, or memory is to be freed.
+    public var nextTimer: CommandTimer<KeyValueCommand>? {
+        let (lease, history) = (state.leases.earliest?.deadline, retention.deadline)
+        guard lease != nil || history != nil else { return nil }
+        return CommandTimer(at: .nanoseconds(min(lease ?? .max, history ?? .max)), .tick)
     }
 
-    /// - Throws: `KeyValueCodingError` if a key or a value is over the limits.
+    /// Takes the log's time from the next entry.
+    public mutating func advance(to entry: EntryPosition) {
+        now = entry.time.clampedNanoseconds
+        if renewsLeases { renewLeases() }
+    }
+
+    /// Applies a command.
+    /// - Throws: `CommandRefused` with a ``KeyValueError``. Nothing has changed then.
+    public mutating func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
+        do { return try execute(command) } catch { throw CommandRefused(error) }
+    }
+
+    /// Returns the answer to a query from the present state.
+    /// - Throws: `CommandRefused` with a ``KeyValueError``.
+    public func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer {
+        do { return try result(of: query) } catch { throw CommandRefused(error) }
+    }
+
+    /// Begins a new history after a restore or a recovery.
+    ///
+    /// The revision rises by 1,000,000,000, and at least to the wall clock in microseconds, so that two restores of one
+    /// backup differ. The history is compacted there. So clients drop their caches, and tokens of locks do not repeat.
+    /// Leases get their whole time to live at the next entry.
+    public mutating func beginNewCluster(at wallClock: Duration) {
+        restart(atLeast: wallClock.clampedNanoseconds / 1000)
+    }
+
+    /// Returns a view of the keys, the history and the leases. It costs a few references.
+    public func snapshot() -> (any SnapshotView)? { KeyValueSnapshot(machine: self) }
+
+    /// Replaces the state. Frees the old one first, so that memory is never needed for both. After an error the state
+    /// machine is empty.
+    /// - Throws: `StorageError` for a body that is not in the format, or the error that the source throws.
+    public mutating func restore(from source: SnapshotSource) throws {
+        self = KeyValueMachine()
+        self = try KeyValueSnapshot.read(from: source)
+    }
+
+    /// - Throws: ``KeyValueError`` if a key, a value or a list is over the limits.
     public static func encodeCommand(_ command: KeyValueCommand, into bytes: inout [UInt8]) throws {
         bytes.append(whole: try command.encoded())
     }
 
-    /// - Throws: `KeyValueCodingError`, which depends on the bytes alone.
+    /// - Throws: ``KeyValueError``, which depends on the bytes alone.
     public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueCommand {
         try KeyValueCommand(decoding: bytes)
     }
@@ -33,17 +69,17 @@ extension KeyValueMachine: StateMachine {
         bytes.append(whole: output.encoded())
     }
 
-    /// - Throws: `KeyValueCodingError` if the bytes are not a valid output.
+    /// - Throws: ``KeyValueError`` if the bytes are not a valid output.
     public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueOutput {
         try KeyValueOutput(decoding: bytes)
     }
 
-    /// - Throws: `KeyValueCodingError` if a key is over the limits.
+    /// - Throws: ``KeyValueError`` if a key, a value or a list is over the limits.
     public static func encodeQuery(_ query: KeyValueQuery, into bytes: inout [UInt8]) throws {
         bytes.append(whole: try query.encoded())
     }
 
-    /// - Throws: `KeyValueCodingError` if the bytes are not a valid query.
+    /// - Throws: ``KeyValueError`` if the bytes are not a valid query.
     public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueQuery {
         try KeyValueQuery(decoding: bytes)
     }
@@ -52,15 +88,15 @@ extension KeyValueMachine: StateMachine {
         bytes.append(whole: answer.encoded())
     }
 
-    /// - Throws: `KeyValueCodingError` if the bytes are not a valid answer.
+    /// - Throws: ``KeyValueError`` if the bytes are not a valid answer.
     public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueAnswer {
         try KeyValueAnswer(decoding: bytes)
     }
 }
 
 extension [UInt8] {
-    /// Appends `bytes`. If the buffer is empty, it becomes `bytes` without copying.
+    /// Appends `bytes`. If the buffer has no room yet, it becomes `bytes` without copying.
     fileprivate mutating func append(whole bytes: [UInt8]) {
-        if isEmpty { self = bytes } else { append(contentsOf: bytes) }
+        if capacity == 0 { self = bytes } else { append(contentsOf: bytes) }
     }
 }

@@ -1,70 +1,203 @@
-/// An ordered map from keys to values, both of bytes, as a replicated state machine.
+/// An ordered map from keys to values with revisions, transactions and leases, as a replicated state machine.
 ///
-/// The state machine is a value type: equal commands give equal outputs and states on every node. A copy costs one
-/// reference. Another thread may read it while the state machine changes, and the next write copies only the path to
-/// one leaf.
+/// The semantics are those of etcd. The state machine is a value type: equal commands give equal outputs and states on
+/// every node. A copy costs a few references. Another thread may read it while the state machine changes, and the next
+/// write copies only the path to one leaf.
 public struct KeyValueMachine: Sendable {
-    var tree = PersistentTree<[UInt8]>()
+    var state = StoreState()
+    var retention = Retention()
     var restoration = KeyValueRestoration()
+    /// Whether all leases get their whole time to live at the next entry.
+    var renewsLeases = false
+    /// The log's time of the entry that is applied, in nanoseconds.
+    var now: Int64 = 0
 
-    /// Creates a state machine without keys.
+    /// The amount by which a restore raises the revision, at least.
+    private static var restoreStep: Revision { 1_000_000_000 }
+    /// The number of leases and their keys after which a tick stops to end leases. That takes a few milliseconds.
+    private static var expiriesPerTick: Int { 2000 }
+
+    /// Creates a state machine without keys, at revision 1.
     public init() {}
 
-    /// Creates a state machine with these entries. If a key occurs twice, the later value is used.
-    public init(entries: some Sequence<KeyValueEntry>) {
-        for entry in entries { tree.updateValue(entry.value, forKey: ByteKey(entry.key)) }
-    }
+    // MARK: Reading
+
+    /// The present revision.
+    public var revision: Revision { state.keys.revision }
+
+    /// The oldest revision that can be read and watched; 0 if nothing was compacted.
+    public var compactedRevision: Revision { state.keys.compactedRevision }
 
     /// The number of keys.
-    public var count: Int { tree.count }
+    public var count: Int { state.keys.tree.count }
 
-    /// All entries in the order of the keys. Later changes of the state machine have no effect on them.
-    public var entries: KeyValueEntries { KeyValueEntries(tree: tree) }
-
-    /// Applies a command.
-    public mutating func apply(_ command: KeyValueCommand) -> KeyValueOutput {
-        switch command {
-        case .put(let key, let value):
-            return .ok(existed: tree.updateValue(value, forKey: ByteKey(key)) != nil)
-        case .delete(let key):
-            return tree.removeValue(forKey: ByteKey(key)) != nil ? .ok(existed: true) : .notFound
-        case .compareAndSet(let key, let expected, let new):
-            let key = ByteKey(key)
-            let current = tree[key]
-            guard current == expected else { return .mismatch(current: current) }
-            tree.updateValue(new, forKey: key)
-            return .ok(existed: current != nil)
-        case .beginRestore(let id): return restoration.begin(id)
-        case .restore(let id, let chunk, let entries): return restoration.add(entries, chunk: chunk, of: id)
-        case .endRestore(let id, let chunks, let keys):
-            return restoration.end(id, chunks: chunks, keys: keys, replacing: &tree)
-        case .abandonRestore(let id): return restoration.abandon(id)
-        }
+    /// The numbers that describe the store. They are kept up to date, so this costs nothing.
+    public var status: KeyValueStatus {
+        KeyValueStatus(
+            revision: revision, compactedRevision: compactedRevision, keys: count, bytes: state.bytes,
+            historyBytes: state.keys.historyBytes, leases: state.leases.count, limits: retention.limits)
     }
 
-    /// Returns the answer to a query from the present state.
-    public func answer(_ query: KeyValueQuery) -> KeyValueAnswer {
+    /// All items in the order of their keys. They are read page by page, and later changes have no effect on them.
+    public var items: some Sequence<KeyValueItem> {
+        sequence(state: RangeRequest?(RangeRequest(.all))) { [keys = state.keys] request -> [KeyValueItem]? in
+            guard let page = request.map({ keys.range($0, cutAt: KeyValueLimits.pageBytes).result }) else { return nil }
+            request = request?.next(after: page)
+            return page.items
+        }.joined()
+    }
+
+    /// All leases in the order of their numbers, without their keys.
+    public var leases: [KeyValueLease] {
+        var found: [KeyValueLease] = []
+        state.leases.scan { lease in
+            found.append(describe(lease, withKeys: false))
+            return true
+        }
+        return found
+    }
+
+    /// Returns one page of a range. ``RangeRequest/next(after:)`` asks for the next one.
+    public func range(_ request: RangeRequest) throws(KeyValueError) -> RangeResult {
+        try request.span.checkForm()
+        try state.keys.check(readable: request.revision)
+        return state.keys.range(request, cutAt: KeyValueLimits.pageBytes).result
+    }
+
+    /// Returns a lease, or nil if it does not exist.
+    public func lease(_ id: LeaseID, withKeys: Bool = false) -> KeyValueLease? {
+        state.leases[id].map { describe($0, withKeys: withKeys) }
+    }
+
+    func result(of query: KeyValueQuery) throws(KeyValueError) -> KeyValueAnswer {
         switch query {
-        case .get(let key): .value(tree[ByteKey(key)])
-        case .list(let prefix, let limit, let after): list(prefix: prefix, limit: limit, after: after)
+        case .range(let request): return .range(try range(request))
+        case .transaction(let transaction):
+            var plan = try TransactionPlan(transaction, on: state, sizeLimit: 0)
+            guard transaction.isReadOnly else {
+                throw KeyValueError(.notReadOnly, "a query cannot put or delete; propose the transaction as a command")
+            }
+            var copy = state
+            return .transaction(try plan.run(on: &copy))
+        case .lease(let id, let withKeys): return .lease(lease(id, withKeys: withKeys), revision: revision)
+        case .leases(let after):
+            var ids: [LeaseID] = []
+            state.leases.scan(after: after) { lease in
+                ids.append(lease.id)
+                return ids.count <= KeyValueLimits.batchCount
+            }
+            let page = Array(ids.prefix(KeyValueLimits.batchCount))
+            return .leases(page, more: ids.count > page.count, revision: revision)
+        case .status: return .status(status)
         }
     }
 
-    private func list(prefix: [UInt8], limit: UInt32, after: [UInt8]?) -> KeyValueAnswer {
-        let first = ByteKey(prefix)
-        let last = after.map { ByteKey($0) }
-        var iterator = tree.makeIterator(from: last.map { max($0, first) } ?? first)
-        let limit = min(Int(limit), KeyValueLimits.listEntries)
-        var found: [KeyValueEntry] = []
-        var size = 0
-        while let (key, value) = iterator.next(), key.hasPrefix(prefix) {
-            if key == last { continue }
-            size += key.bytes.count + value.count
-            guard found.count < limit, found.isEmpty || size <= KeyValueLimits.listBytes else {
-                return .entries(found, more: true)
-            }
-            found.append(KeyValueEntry(key: key.bytes, value: value))
+    private func describe(_ lease: LeaseTable.Lease, withKeys: Bool) -> KeyValueLease {
+        KeyValueLease(
+            id: lease.id, timeToLive: .nanoseconds(lease.timeToLive), deadline: .nanoseconds(lease.deadline),
+            keyCount: state.leases.keyCount(of: lease.id),
+            keys: withKeys ? state.leases.keys(of: lease.id, cutAt: KeyValueLimits.pageBytes) : [])
+    }
+
+    // MARK: Writing
+
+    /// Applies a command, and does a share of the compaction that fits the command's size.
+    mutating func execute(_ command: KeyValueCommand) throws(KeyValueError) -> KeyValueOutput {
+        let (revisionBefore, bytesBefore) = (revision, state.bytes)
+        let output = try change(by: command)
+        state.keys.commit()
+        if revision > max(revisionBefore, compactedRevision) {
+            retention.record(revisionsFrom: revisionBefore + 1, at: now)
         }
-        return .entries(found, more: false)
+        // A change counts for at least `versionOverhead` bytes, and takes two steps. So this frees more than was added.
+        let added = max(0, state.bytes - bytesBefore)
+        retention.sweep(&state, steps: 8 + 4 * added / KeyValueLimits.versionOverhead, at: now)
+        return output
+    }
+
+    private mutating func change(by command: KeyValueCommand) throws(KeyValueError) -> KeyValueOutput {
+        let sizeLimit = retention.limits.sizeBytes
+        switch command {
+        case .put(let put):
+            try put.checkForm()
+            try state.check(put, sizeLimit: sizeLimit)
+            return .put(state.put(put))
+        case .delete(let delete):
+            try delete.span.checkForm()
+            var room = KeyValueLimits.resultBytes
+            return .delete(try state.delete(delete, room: &room))
+        case .transaction(let transaction):
+            var plan = try TransactionPlan(transaction, on: state, sizeLimit: sizeLimit)
+            return .transaction(try plan.run(on: &state))
+        case .compact(let wanted):
+            guard wanted > compactedRevision else { throw .compacted(wanted, at: compactedRevision) }
+            try state.keys.check(readable: wanted)
+            state.keys.compact(to: wanted)
+            retention.tick(&state, at: now)
+        case .grant(let id, let timeToLive): return try grant(id, timeToLive: timeToLive)
+        case .revoke(let id):
+            guard state.leases[id] != nil else { throw .leaseNotFound(id) }
+            state.revoke(id)
+        case .keepAlive(let ids):
+            return .renewed(ids.map { state.leases.renew($0, at: now).map { .nanoseconds($0) } }, revision: revision)
+        case .setLimits(let limits): retention.set(limits, for: state.keys, at: now)
+        case .tick:
+            // Before leases end, so that their revisions are not taken for old ones.
+            retention.tick(&state, at: now)
+            endDueLeases()
+        case .beginRestore(let id): return restoration.begin(id)
+        case .restore(let id, let chunk, let items, let leases):
+            return try restoration.add(items, leases: leases, chunk: chunk, of: id, sizeLimit: sizeLimit)
+        case .endRestore(let id, let chunks, let keys, let lowest):
+            let (output, restored) = restoration.end(id, chunks: chunks, keys: keys, before: count)
+            if let restored { replaceState(with: restored, atLeast: lowest) }
+            return output
+        case .abandonRestore(let id): guard restoration.abandon(id) else { return .noRestoration }
+        }
+        return .done(revision: revision)
+    }
+
+    private mutating func grant(_ wanted: LeaseID?, timeToLive: Duration) throws(KeyValueError) -> KeyValueOutput {
+        let timeToLive = try KeyValueLimits.granted(timeToLive)
+        try state.checkRoom(retention.limits.sizeBytes)
+        let id = LeaseID(stored: wanted?.rawValue ?? 0) ?? state.leases.chooseID()
+        guard state.leases[id] == nil else {
+            throw KeyValueError(.leaseExists, "lease \(id) exists already; choose another number, or none")
+        }
+        let lease = LeaseTable.Lease(id: id, timeToLive: timeToLive, deadline: now.addingClamped(timeToLive))
+        state.leases.set(lease)
+        return .granted(describe(lease, withKeys: false), revision: revision)
+    }
+
+    private mutating func endDueLeases() {
+        var work = 0
+        while work < Self.expiriesPerTick, let (deadline, id) = state.leases.earliest, deadline <= now {
+            work += 1 + state.revoke(id)
+        }
+    }
+
+    // MARK: Restoring
+
+    /// Makes this state the start of a new history, at least at the revision `lowest`.
+    mutating func restart(atLeast lowest: Revision) {
+        state.keys.jump(to: max(revision + Self.restoreStep, min(lowest, KeySpace.highestRevision)))
+        // The lost history may have chosen numbers for leases whose holders still renew them.
+        state.leases.chosen = max(state.leases.chosen &+ Self.restoreStep, revision)
+        retention = Retention(limits: retention.limits)
+        renewsLeases = state.leases.count > 0
+    }
+
+    private mutating func replaceState(with restored: StoreState, atLeast lowest: Revision) {
+        let (revision, chosen) = (revision, state.leases.chosen)
+        state = restored
+        state.keys.jump(to: revision)
+        state.leases.chosen = chosen
+        restart(atLeast: lowest)
+        renewLeases()
+    }
+
+    mutating func renewLeases() {
+        state.leases.renewAll(at: now)
+        renewsLeases = false
     }
 }

@@ -59,8 +59,8 @@ extension RealProcesses {
                     // all.
                     let output = try await session.propose(try Self.compareAndSet(value, value + 1))
                     let answer = try output.withUnsafeBytes { try KeyValueOutput(decoding: $0) }
-                    if case .mismatch(let found) = answer {
-                        Issue.record("expected \(value), found \(String(decoding: found ?? [], as: UTF8.self))")
+                    guard case .transaction(let result) = answer, result.succeeded else {
+                        Issue.record("expected \(value), found \(answer)")
                         break
                     }
                     value += 1

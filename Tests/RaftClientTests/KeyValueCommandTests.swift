@@ -8,7 +8,7 @@ import Testing
 
 @Suite("raftctl changes a key", .timeLimit(.minutes(1)))
 struct KeyValueCommandTests {
-    private static let done = KeyValueOutput.ok(existed: true).encoded()
+    private static let done = KeyValueOutput.done(revision: 2).encoded()
 
     private func run(_ arguments: [String], on node: FakeNode) async throws {
         let command = try Raftctl.parseAsRoot(arguments + ["--endpoint", "\(node.address)"])

@@ -79,7 +79,7 @@ struct NodeBackupTests {
             try SnapshotBody.read(reader.header.snapshot, from: reader, isCancelled: { false }) {
                 try machine.restore(from: $0)
             }
-            #expect(machine.entries.map(\.key) == [[0, 1], [1, 1], [2, 1], [3, 1]])
+            #expect(machine.items.map(\.key) == [[0, 1], [1, 1], [2, 1], [3, 1]])
         }
     }
 
@@ -147,12 +147,12 @@ struct NodeBackupTests {
     @Test("A restore command with too many entries is refused before it is proposed (Q1)")
     func tooManyEntries() async throws {
         try await withNode { node, client, _ in
-            let entries = Array(repeating: KeyValueEntry(key: [1], value: []), count: KeyValueLimits.restoreEntries)
-            var command = try KeyValueCommand.restore(1, chunk: 0, entries: entries).encoded()
+            let entries = Array(repeating: KeyValueItem(key: [1]), count: KeyValueLimits.batchCount)
+            var command = try KeyValueCommand.restore(1, chunk: 0, items: entries).encoded()
             // One entry more than the limit, as a faulty client could send it.
             let count = UInt32(entries.count + 1)
             command.replaceSubrange(14..<18, with: (0..<4).map { UInt8(truncatingIfNeeded: count >> ($0 * 8)) })
-            command += [1, 0, 1, 0, 0, 0, 0]
+            command.insert(contentsOf: command[18..<57], at: 18)
             let last = await node.raft.status().lastIndex
             let error = await #expect(throws: RaftError.self) { try await client.propose(command) }
             #expect(error?.code == .refused && error?.outcome == .rejected, "\(error as Any)")
@@ -173,11 +173,11 @@ struct NodeBackupTests {
                 try await #require(command as? raftctl.RestoreCommand).run()
             }
             func keys() async throws -> [[UInt8]] {
-                let query = KeyValueQuery.list(prefix: [], limit: 9, after: nil)
+                let query = KeyValueQuery.range(RangeRequest(.all))
                 let answer = try await client.query(try query.encoded())
-                guard case .entries(let entries, _) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) })
+                guard case .range(let page) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) })
                 else { return [] }
-                return entries.map(\.key)
+                return page.items.map(\.key)
             }
             let refused = await #expect(throws: Failure.self) { try await restore() }
             #expect(refused?.status == .refused && refused?.message.contains("--accept foreign") == true)

@@ -11,7 +11,7 @@ struct WatchedKeysTests {
         var lines: [String] = []
         for (number, part) in parts.enumerated() {
             let entries = part.sorted { $0.key < $1.key }.map {
-                KeyValueEntry(key: Array($0.key.utf8), value: Array($0.value.utf8))
+                KeyValueItem(key: Array($0.key.utf8), value: Array($0.value.utf8))
             }
             for change in keys.add(entries, isLast: number == parts.count - 1) {
                 let key = String(decoding: change.key, as: UTF8.self)
@@ -41,7 +41,7 @@ struct WatchedKeysTests {
     @Test("After an incomplete read no change is lost or printed twice")
     mutating func abandoned() {
         _ = look([["a": "1", "b": "1", "c": "1"]])
-        #expect(keys.add([KeyValueEntry(key: Array("b".utf8), value: Array("2".utf8))], isLast: false).count == 2)
+        #expect(keys.add([KeyValueItem(key: Array("b".utf8), value: Array("2".utf8))], isLast: false).count == 2)
         keys.abandonLook()
         #expect(look([["b": "2", "c": "1"]]) == [])
         #expect(look([["b": "2"]]) == ["c"])

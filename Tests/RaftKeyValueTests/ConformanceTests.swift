@@ -10,10 +10,10 @@ struct ConformanceTests {
         let report = await StateMachineConformance(
             make: { KeyValueMachine() }, command: { Self.command(&$0) },
             queries: [
-                .list(prefix: [], limit: 10_000, after: nil), .list(prefix: [3], limit: 2, after: [3, 3]),
+                .range(RangeRequest(.all)), .status,
                 .get(key: [5]),
             ],
-            state: { Array($0.entries) }
+            state: { Array($0.items) }
         ).check()
         try report.requireConformance()
         #expect(report.skipped.isEmpty, "\(report)")

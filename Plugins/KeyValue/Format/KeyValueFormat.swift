@@ -1,49 +1,37 @@
 /// The common form of encoded commands, outputs, queries and answers: a version byte, a kind byte, and the fields.
+///
+/// Numbers are little-endian, and have 8 bytes unless they are lengths. A *key* has its length in 2 bytes, a *value*
+/// and a *list* in 4. A time is in nanoseconds. A lease's number is 0 for no lease. Flags are the bits of one byte.
 enum KeyValueFormat {
-    static var version: UInt8 { 1 }
+    static var version: UInt8 { 2 }
 
-    static func writer(kind: UInt8, capacity: Int = 0) -> KeyValueWriter {
+    static func writer(kind: UInt8, capacity: Int = 30) -> KeyValueWriter {
         var writer = KeyValueWriter(capacity: 2 + capacity)
-        writer.write(version)
-        writer.write(kind)
+        writer.write(UInt16(kind) << 8 | UInt16(version))
         return writer
     }
 
     /// Reads the version and the kind. `body` must then read all remaining bytes.
+    @inline(__always)
     static func read<Result>(
         _ bytes: UnsafeRawBufferPointer,
-        _ body: (_ kind: UInt8, inout KeyValueReader) throws(KeyValueCodingError) -> Result
-    ) throws(KeyValueCodingError) -> Result {
+        _ body: (_ kind: UInt8, inout KeyValueReader) throws(KeyValueError) -> Result
+    ) throws(KeyValueError) -> Result {
         var reader = KeyValueReader(bytes)
         let version: UInt8 = try reader.read()
-        guard version == Self.version else { throw .unknownVersion(version) }
+        guard version == Self.version else {
+            throw KeyValueError(
+                .unknownVersion,
+                "format version \(version) is not supported; this release supports only version \(Self.version)")
+        }
         let kind: UInt8 = try reader.read()
         let result = try body(kind, &reader)
         try reader.finish()
         return result
     }
-
-    static func check(key: [UInt8]) throws(KeyValueCodingError) {
-        guard !key.isEmpty else { throw .emptyKey }
-        try check(prefix: key)
-    }
-
-    static func check(prefix: [UInt8]) throws(KeyValueCodingError) {
-        guard prefix.count <= KeyValueLimits.keyBytes else { throw .keyTooLong(prefix.count) }
-    }
-
-    static func check(entries count: Int) throws(KeyValueCodingError) {
-        guard count <= KeyValueLimits.restoreEntries else {
-            throw .tooManyEntries(count, limit: KeyValueLimits.restoreEntries)
-        }
-    }
-
-    static func check(value: [UInt8]) throws(KeyValueCodingError) {
-        guard value.count <= KeyValueLimits.valueBytes else { throw .valueTooLong(value.count) }
-    }
 }
 
-/// Builds an encoded message. Numbers are little-endian.
+/// Builds an encoded message.
 struct KeyValueWriter {
     private(set) var bytes: [UInt8] = []
 
@@ -53,9 +41,12 @@ struct KeyValueWriter {
         withUnsafeBytes(of: number.littleEndian) { bytes.append(contentsOf: $0) }
     }
 
+    mutating func write(_ time: Duration) { write(time.clampedNanoseconds) }
+    mutating func write(_ lease: LeaseID?) { write(lease?.rawValue ?? 0) }
     mutating func writeBool(_ value: Bool) { write(value ? 1 as UInt8 : 0) }
+    mutating func writeCount(_ count: Int) { write(UInt32(truncatingIfNeeded: count)) }
 
-    /// Writes a key or a prefix: its length in 2 bytes, then its bytes.
+    /// Writes a key or a bound of a span: its length in 2 bytes, then its bytes.
     mutating func writeKey(_ key: [UInt8]) {
         write(UInt16(truncatingIfNeeded: key.count))
         bytes.append(contentsOf: key)
@@ -63,14 +54,8 @@ struct KeyValueWriter {
 
     /// Writes a value: its length in 4 bytes, then its bytes.
     mutating func writeValue(_ value: [UInt8]) {
-        write(UInt32(truncatingIfNeeded: value.count))
+        writeCount(value.count)
         bytes.append(contentsOf: value)
-    }
-
-    /// Writes 0 for nil, or 1 and the value.
-    mutating func writeOptionalValue(_ value: [UInt8]?) {
-        writeBool(value != nil)
-        if let value { writeValue(value) }
     }
 }
 
@@ -81,57 +66,58 @@ struct KeyValueReader {
 
     init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
-    mutating func read<Number: FixedWidthInteger>(_ type: Number.Type = Number.self) throws(KeyValueCodingError)
-        -> Number
-    {
+    mutating func read<Number: FixedWidthInteger>(_ type: Number.Type = Number.self) throws(KeyValueError) -> Number {
         Number(littleEndian: try readBytes(MemoryLayout<Number>.size).loadUnaligned(as: Number.self))
     }
 
-    mutating func readBool() throws(KeyValueCodingError) -> Bool {
+    mutating func readInt() throws(KeyValueError) -> Int { Int(clamping: try read(Int64.self)) }
+    mutating func readTime() throws(KeyValueError) -> Duration { .nanoseconds(try read(Int64.self)) }
+    mutating func readLeaseID() throws(KeyValueError) -> LeaseID? { LeaseID(stored: try read()) }
+    mutating func readBool() throws(KeyValueError) -> Bool { try readByte(below: 2) == 1 }
+
+    /// Reads flags or a small number.
+    mutating func readByte(below limit: UInt8) throws(KeyValueError) -> UInt8 {
         let byte: UInt8 = try read()
-        guard byte < 2 else { throw .malformed("has an invalid Boolean at byte \(offset - 1)") }
-        return byte == 1
+        guard byte < limit else { throw .malformed("has the invalid value \(byte) at byte \(offset - 1)") }
+        return byte
     }
 
-    mutating func readPrefix() throws(KeyValueCodingError) -> [UInt8] {
+    mutating func readKey() throws(KeyValueError) -> [UInt8] {
         let count = Int(try read(UInt16.self))
-        guard count <= KeyValueLimits.keyBytes else { throw .keyTooLong(count) }
+        try KeyValueLimits.check(key: count)
         return [UInt8](try readBytes(count))
     }
 
-    mutating func readKey() throws(KeyValueCodingError) -> [UInt8] {
-        let key = try readPrefix()
-        guard !key.isEmpty else { throw .emptyKey }
-        return key
-    }
-
-    mutating func readValue() throws(KeyValueCodingError) -> [UInt8] {
-        let count = Int(try read(UInt32.self))
-        guard count <= KeyValueLimits.valueBytes else { throw .valueTooLong(count) }
+    mutating func readBound() throws(KeyValueError) -> [UInt8] {
+        let count = Int(try read(UInt16.self))
+        try KeyValueLimits.check(bound: count)
         return [UInt8](try readBytes(count))
     }
 
-    mutating func readOptionalValue() throws(KeyValueCodingError) -> [UInt8]? { try readBool() ? try readValue() : nil }
-
-    /// Reads the number of entries in 4 bytes, then the key and the value of each.
-    mutating func readEntries(atMost limit: Int) throws(KeyValueCodingError) -> [KeyValueEntry] {
+    mutating func readValue() throws(KeyValueError) -> [UInt8] {
         let count = Int(try read(UInt32.self))
-        guard count <= limit else { throw .tooManyEntries(count, limit: limit) }
-        // The shortest entry has 7 bytes. Checked first, so that a false count cannot reserve much memory.
-        guard count <= (bytes.count - offset) / 7 else { throw .malformed("ends before its \(count) entries") }
-        var entries: [KeyValueEntry] = []
-        entries.reserveCapacity(count)
-        for _ in 0..<count { entries.append(KeyValueEntry(key: try readKey(), value: try readValue())) }
-        return entries
+        try KeyValueLimits.check(value: count)
+        return [UInt8](try readBytes(count))
+    }
+
+    /// Reads a count, and then that number of elements. A false count reserves no memory.
+    mutating func readList<Element>(
+        atMost limit: Int = .max, _ element: (inout KeyValueReader) throws(KeyValueError) -> Element
+    ) throws(KeyValueError) -> [Element] {
+        let count = Int(try read(UInt32.self))
+        guard count <= limit else { throw .tooMany(count, "elements in one list", limit: limit) }
+        var list: [Element] = []
+        for _ in 0..<count { list.append(try element(&self)) }
+        return list
     }
 
     /// Checks that no bytes are left over.
-    func finish() throws(KeyValueCodingError) {
+    func finish() throws(KeyValueError) {
         guard offset == bytes.count else { throw .malformed("has more bytes after byte \(offset)") }
     }
 
     @inline(__always)
-    private mutating func readBytes(_ count: Int) throws(KeyValueCodingError) -> UnsafeRawBufferPointer {
+    private mutating func readBytes(_ count: Int) throws(KeyValueError) -> UnsafeRawBufferPointer {
         guard count <= bytes.count - offset else { throw .malformed("ends early at byte \(offset)") }
         defer { offset += count }
         return UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count])

@@ -1,143 +1,233 @@
-public import RaftCore
+import RaftCore
 
-/// A snapshot of the key-value state machine, which writes its keys and values as the body.
+/// A snapshot of the key-value state machine: its keys, history, leases and limits.
 ///
-/// Taking a snapshot costs one reference, whatever the size of the state. Writing and restoring need no memory beyond
-/// the state itself. Measured with 1,048,576 keys and values of 1 KiB (1,158 MiB) in a release build: written in 1.4 s
-/// without the disk, restored in 1.6 s, each with less than 1 MiB of extra memory.
+/// Rows are written as they lie in memory, mostly a page at a time. Writing and restoring need no memory beyond the
+/// state itself. Equal states have equal bytes on every node.
 ///
-/// ## Format, version 1
+/// ## Format, version 3
 ///
-/// Numbers are little-endian.
+/// Numbers are little-endian, and have 8 bytes unless the table says otherwise. Times are in nanoseconds.
 ///
-/// | bytes | |
+/// | part | |
 /// |---|---|
-/// | 1 | version: `01` |
-/// | 8 | number of entries |
-/// | | each entry, in byte order of the keys, without duplicates: |
-/// | 2 | length of the key (1…4,096) |
-/// | | the key |
-/// | 4 | length of the value (0…1,048,576) |
-/// | | the value |
+/// | version | 1 byte: `03` |
+/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 leases are to be renewed, 8 a sweep is due |
+/// | limits | size, age of the history, size of the history |
+/// | sweep | its time, if one is due |
+/// | periods | their number; for each its first revision and its end |
+/// | state | see below |
+/// | running restore | its number, the next chunk (4 bytes), and a state |
+/// | completed restore | its number, keys before, keys after |
 ///
-/// Nothing follows the last entry. The same entries have the same bytes on every node.
-///
-/// ## Format, version 2
-///
-/// Written by a state machine that remembers a restore (see `KeyValueRestoration`). Has another version byte, and after
-/// the last entry:
-///
-/// | bytes | |
+/// | part of a state | |
 /// |---|---|
-/// | 1 | flags: 1 for a running restore, 2 for a completed one |
-/// | | running: number (8 bytes), next chunk (4 bytes), number of entries (8 bytes), the entries |
-/// | | completed: number (8 bytes), keys before (8 bytes), keys after (8 bytes) |
-public struct KeyValueSnapshot: SnapshotView {
-    typealias Tree = PersistentTree<[UInt8]>
+/// | revisions | the present one, and the compacted one |
+/// | positions | the first change, the first one that counts for the size, and the next one |
+/// | leases | the number of chosen numbers, and of leases; for each its number, time to live and deadline |
+/// | keys | a ``Row`` with a ``KeyVersion`` for each key and tombstone, in order; then 5 bytes `00` |
+/// | history | a ``Row`` with a ``History/Change`` for each position |
+///
+/// A large value follows its row: its length in 4 bytes, then its bytes.
+struct KeyValueSnapshot: SnapshotView {
+    private struct Flags: OptionSet {
+        let rawValue: UInt8
 
-    let tree: Tree
-    let restoration: KeyValueRestoration
+        static var pendingRestore: Flags { Flags(rawValue: 1) }
+        static var endedRestore: Flags { Flags(rawValue: 2) }
+        static var renewsLeases: Flags { Flags(rawValue: 4) }
+        static var sweep: Flags { Flags(rawValue: 8) }
+    }
 
-    static var version: UInt8 { 2 }
-    /// The size of the shortest entry: a key of one byte and an empty value.
-    private static var leastEntryBytes: UInt64 { 7 }
+    let machine: KeyValueMachine
 
-    /// Writes all entries.
-    /// - Throws: `KeyValueCodingError` for a key or a value over the limits, which no logged command can contain, or
-    ///   the error that the sink throws.
-    public func write(to sink: SnapshotSink) throws {
-        try sink.write(restoration.isEmpty ? 1 : Self.version)
-        try Self.write(tree, to: sink)
-        guard !restoration.isEmpty else { return }
-        try sink.write(UInt8((restoration.pending == nil ? 0 : 1) | (restoration.ended == nil ? 0 : 2)))
+    static var version: UInt8 { 3 }
+
+    // MARK: Writing
+
+    func write(to sink: SnapshotSink) throws {
+        let (retention, restoration) = (machine.retention, machine.restoration)
+        var flags: Flags = machine.renewsLeases ? .renewsLeases : []
+        if restoration.pending != nil { flags.insert(.pendingRestore) }
+        if restoration.ended != nil { flags.insert(.endedRestore) }
+        if retention.sweepAt != nil { flags.insert(.sweep) }
+        var head = KeyValueWriter(capacity: 512)
+        head.write(Self.version)
+        head.write(flags.rawValue)
+        head.write(retention.limits)
+        if let time = retention.sweepAt { head.write(time) }
+        head.write(Int64(retention.periods.count))
+        for number in retention.periods.flatMap({ [$0.first, $0.end] }) { head.write(number) }
+        try sink.write(head.bytes)
+
+        try Self.write(machine.state, to: sink)
         if let pending = restoration.pending {
             try sink.write(pending.id)
             try sink.write(pending.next)
-            try Self.write(pending.tree, to: sink)
+            try Self.write(pending.state, to: sink)
         }
         if let ended = restoration.ended {
-            try sink.write(ended.id)
-            try sink.write(ended.before)
-            try sink.write(ended.after)
+            for number in [ended.id, ended.before, ended.after] { try sink.write(number) }
         }
     }
 
-    private static func write(_ tree: Tree, to sink: SnapshotSink) throws {
-        try sink.write(UInt64(tree.count))
-        for (key, value) in tree {
-            try KeyValueFormat.check(key: key.bytes)
-            try KeyValueFormat.check(value: value)
-            try sink.write(UInt16(key.bytes.count))
-            try sink.write(key.bytes)
+    private static func write(_ state: StoreState, to sink: SnapshotSink) throws {
+        let (keys, leases) = (state.keys, state.leases)
+        for revision in [keys.revision, keys.compactedRevision] { try sink.write(revision) }
+        for position in [keys.history.first, keys.firstCounted, keys.history.end] { try sink.write(Int64(position)) }
+        for count in [leases.chosen, Int64(leases.count)] { try sink.write(count) }
+        var failure: (any Error)?
+        leases.scan { lease in
+            do {
+                for number in [lease.id.rawValue, lease.timeToLive, lease.deadline] { try sink.write(number) }
+            } catch {
+                failure = error
+            }
+            return failure == nil
+        }
+        if let failure { throw failure }
+        try write(keys.tree.root, to: sink)
+        try sink.write([UInt8](repeating: 0, count: Row.headerBytes))
+        try keys.history.forEachPage { try write($1, of: $0, to: sink) }
+    }
+
+    private static func write(_ node: TreeNode, to sink: SnapshotSink) throws {
+        if node.isLeaf { try write(0..<node.rows.count, of: node.rows, to: sink) }
+        for child in node.children { try write(child, to: sink) }
+    }
+
+    private static func write(_ range: Range<Int>, of rows: borrowing PackedRows, to sink: SnapshotSink) throws {
+        guard rows.mayHaveLargeValues else { return try sink.write(rows.bytes(of: range)) }
+        for index in range {
+            try sink.write(rows.bytes(of: index..<index + 1))
+            guard let value = rows[index].large else { continue }
             try sink.write(UInt32(value.count))
             try sink.write(value)
         }
     }
 
-    /// Reads a body. Builds the trees meanwhile, so that nothing is in memory twice.
-    /// - Throws: `StorageError`: `tooNew` for a version above 2; `damaged`, with the number of the entry, for invalid
-    ///   bytes; or the error that the source throws.
-    static func read(from source: SnapshotSource) throws -> (Tree, KeyValueRestoration) {
+    // MARK: Reading
+
+    /// Reads a body. Builds the state meanwhile, so that nothing is in memory twice.
+    /// - Throws: `StorageError`: `tooNew` for a later version, `damaged` for invalid bytes; or the error that the
+    ///   source throws.
+    static func read(from source: SnapshotSource) throws -> KeyValueMachine {
         let version: UInt8 = try source.read()
-        guard (1...Self.version).contains(version) else {
+        guard version == Self.version else {
             throw StorageError(
                 version > Self.version ? .tooNew : .damaged,
-                "the snapshot has format version \(version), but this release reads only 1 and \(Self.version)")
+                "the snapshot has format version \(version), but this release reads only \(Self.version)")
         }
-        let tree = try readTree(source)
-        var restoration = KeyValueRestoration()
-        if version > 1 {
-            let flags: UInt8 = try source.read()
-            guard (1...3).contains(flags) else {
-                throw StorageError(
-                    .damaged,
-                    "the snapshot has unknown flags, "
-                        + "\(flags)")
-            }
-            if flags & 1 != 0 {
-                restoration.pending = KeyValueRestoration.Pending(id: try source.read(), next: try source.read())
-                restoration.pending?.tree = try readTree(source)
-            }
-            if flags & 2 != 0 {
-                restoration.ended = KeyValueRestoration.Ended(
-                    id: try source.read(), before: try source.read(), after: try source.read())
-            }
+        let flags = Flags(rawValue: try source.read())
+        try require(flags.rawValue < 16, "unknown flags")
+        var machine = KeyValueMachine()
+        machine.renewsLeases = flags.contains(.renewsLeases)
+        let limits = KeyValueLimits(
+            sizeBytes: try source.read(), historyAge: .nanoseconds(try source.read(Int64.self)),
+            historyBytes: try source.read())
+        let sweepAt: Int64? = flags.contains(.sweep) ? try source.read() : nil
+        let count: Int = try source.read()
+        try require(
+            (0...(limits.historyAge > .zero ? Retention.maximumPeriods : 0)).contains(count), "too many periods")
+        let periods = try (0..<count).map { _ in Retention.Period(first: try source.read(), end: try source.read()) }
+        try require(periods.allSatisfy { $0.first >= 0 }, "a negative revision")
+        machine.retention = Retention(limits: limits, periods: periods, sweepAt: sweepAt)
+
+        machine.state = try readState(from: source)
+        if flags.contains(.pendingRestore) {
+            machine.restoration.pending = KeyValueRestoration.Pending(
+                id: try source.read(), next: try source.read(), state: try readState(from: source))
         }
-        guard source.remaining == 0 else {
-            throw StorageError(
-                .damaged, "\(source.remaining) bytes follow entry \(tree.count), the snapshot's last")
+        if flags.contains(.endedRestore) {
+            machine.restoration.ended = KeyValueRestoration.Ended(
+                id: try source.read(), before: try source.read(), after: try source.read())
         }
-        return (tree, restoration)
+        try require(source.remaining == 0, "\(source.remaining) bytes after its end")
+        return machine
     }
 
-    private static func readTree(_ source: SnapshotSource) throws -> Tree {
-        let count: UInt64 = try source.read()
-        guard count <= source.remaining / leastEntryBytes else {
-            throw StorageError(.damaged, "\(count) entries do not fit into the snapshot's \(source.remaining) bytes")
+    private static func readState(from source: SnapshotSource) throws -> StoreState {
+        let (revision, compacted): (Revision, Revision) = (try source.read(), try source.read())
+        let (first, counted, end): (Int, Int, Int) = (try source.read(), try source.read(), try source.read())
+        let highest = KeySpace.highestRevision / 2 * 3
+        try require((1...highest).contains(revision) && (0...revision).contains(compacted), "impossible revisions")
+        try require(first >= 1 && first <= counted && counted <= end && end < 1 << 61, "impossible positions")
+        var state = StoreState(
+            keys: KeySpace(revision: revision, compactedRevision: compacted, firstChange: first, firstCounted: counted))
+
+        state.leases.chosen = try source.read()
+        for _ in 0..<(try source.read(UInt64.self)) {
+            let lease = LeaseTable.Lease(
+                id: LeaseID(rawValue: try source.read()), timeToLive: try source.read(), deadline: try source.read())
+            try require(lease.id != 0 && lease.timeToLive > 0 && state.leases[lease.id] == nil, "an invalid lease")
+            state.leases.set(lease)
         }
-        var builder = Tree.Builder()
-        for number in 0..<count {
-            do {
-                let key = try source.read(length(of: "key", UInt16.self, in: 1...KeyValueLimits.keyBytes, source))
-                let value = try source.read(length(of: "value", UInt32.self, in: 0...KeyValueLimits.valueBytes, source))
-                guard builder.append(value, forKey: ByteKey(key)) else {
-                    throw StorageError(.damaged, "its key is not greater than the key before")
-                }
-            } catch let error as StorageError where error.code == .damaged {
-                throw StorageError(.damaged, "entry \(number + 1) of \(count) of the snapshot: \(error.message)")
+
+        let reader = RowReader(source)
+        while let row = try reader.next(headerBytes: KeyVersion.Header.bytes) {
+            let version = KeyVersion(row)
+            try require(
+                version.header.modRevision <= revision
+                    && state.load(version.header, key: row.key, value: row.isTombstone ? nil : version.value),
+                "an invalid key after \(state.keys.tree.count) valid ones")
+        }
+        var last: Revision = 0
+        for position in first..<end {
+            let row = try reader.next(headerBytes: History.Change.headerBytes + KeyVersion.Header.bytes)
+            guard let change = row.map(History.Change.init), (last...revision).contains(change.revision) else {
+                throw damaged("an invalid change at position \(position)")
             }
+            last = change.revision
+            state.keys.load(change)
         }
-        return builder.finish()
+        withExtendedLifetime(reader) {}
+        return state
     }
 
-    private static func length<Number: FixedWidthInteger>(
-        of part: String, _ type: Number.Type, in range: ClosedRange<Int>, _ source: SnapshotSource
-    ) throws -> Int {
-        let length = Int(try source.read(type))
-        guard range.contains(length) else {
-            throw StorageError(
-                .damaged, "a \(part) of \(length) bytes; \(range.lowerBound) to \(range.upperBound) are allowed")
-        }
-        return length
+    fileprivate static func require(_ condition: Bool, _ fault: @autoclosure () -> String) throws {
+        guard condition else { throw damaged(fault()) }
+    }
+
+    private static func damaged(_ fault: String) -> StorageError {
+        StorageError(.damaged, "the snapshot of the key-value store has \(fault)")
+    }
+}
+
+/// Reads the rows of a snapshot into one buffer.
+private final class RowReader {
+    private let source: SnapshotSource
+    /// Room for the longest row that a header can describe.
+    private let buffer = UnsafeMutableRawPointer.allocate(byteCount: Row.headerBytes + 2 << 16, alignment: 1)
+    private let large = UnsafeMutablePointer<[UInt8]?>.allocate(capacity: 1)
+
+    init(_ source: SnapshotSource) {
+        self.source = source
+        large.initialize(to: nil)
+    }
+
+    deinit {
+        buffer.deallocate()
+        large.deinitialize(count: 1).deallocate()
+    }
+
+    /// Returns the next row, which is valid until the next call. Nil for the row without a key that ends a list.
+    /// - Parameter headerBytes: The size of the payload before the value.
+    func next(headerBytes: Int) throws -> Row? {
+        try source.read(into: UnsafeMutableRawBufferPointer(start: buffer, count: Row.headerBytes))
+        let row = Row(start: buffer, largeSlot: large)
+        if row.key.isEmpty, row.payloadBytes == 0, row.flags.isEmpty { return nil }
+        let inline = row.flags.isDisjoint(with: [.large, .tombstone]) ? KeyVersion.inlineBytes : 0
+        try KeyValueSnapshot.require(
+            (1...KeyValueLimits.keyBytes).contains(row.key.count) && row.flags.rawValue < 8
+                && (0...inline).contains(row.payloadBytes - headerBytes), "a row with invalid lengths or flags")
+        try source.read(
+            into: UnsafeMutableRawBufferPointer(
+                start: buffer + Row.headerBytes, count: row.key.count + row.payloadBytes))
+        large.pointee = nil
+        guard row.flags.contains(.large) else { return row }
+        let count = Int(try source.read(UInt32.self))
+        try KeyValueSnapshot.require(count <= KeyValueLimits.valueBytes, "a value of \(count) bytes")
+        large.pointee = try source.read(count)
+        return row
     }
 }

@@ -1,55 +1,89 @@
-/// An error from encoding or decoding a command, query, output or answer. The description is one line.
-public struct KeyValueCodingError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The kind of a coding error.
-    public struct Code: Hashable, Sendable, CustomStringConvertible {
-        public let description: String
+/// The reason why a request was refused, or cannot be encoded or decoded. The description is one line.
+///
+/// A refusal carries it as its value: ask a `RaftError` for `refusal(as: KeyValueError.self)`.
+public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
+    /// The kind of an error.
+    public struct Code: RawRepresentable, Hashable, Sendable, Codable, CustomStringConvertible {
+        public let rawValue: String
+
+        public init(rawValue: String) { self.rawValue = rawValue }
+
+        public var description: String { rawValue }
 
         /// A key is empty.
-        public static var emptyKey: Code { Code(description: "empty key") }
-        /// A key is longer than `KeyValueLimits.keyBytes`.
-        public static var keyTooLong: Code { Code(description: "key too long") }
-        /// A value is longer than `KeyValueLimits.valueBytes`.
-        public static var valueTooLong: Code { Code(description: "value too long") }
-        /// A command or an answer has more entries than `KeyValueLimits` allow.
-        public static var tooManyEntries: Code { Code(description: "too many entries") }
+        public static var emptyKey: Code { Code(rawValue: "emptyKey") }
+        /// A key is longer than ``KeyValueLimits/keyBytes``.
+        public static var keyTooLong: Code { Code(rawValue: "keyTooLong") }
+        /// A value is longer than ``KeyValueLimits/valueBytes``.
+        public static var valueTooLong: Code { Code(rawValue: "valueTooLong") }
+        /// A put that keeps the value has a value.
+        public static var valueProvided: Code { Code(rawValue: "valueProvided") }
+        /// A put that keeps the lease has a lease.
+        public static var leaseProvided: Code { Code(rawValue: "leaseProvided") }
+        /// A put keeps the value or the lease of a key that does not exist.
+        public static var keyNotFound: Code { Code(rawValue: "keyNotFound") }
+        /// A transaction or another list is longer or deeper than ``KeyValueLimits`` allow.
+        public static var tooManyOperations: Code { Code(rawValue: "tooManyOperations") }
+        /// A branch of a transaction puts a key twice, or puts a key that it deletes.
+        public static var duplicateKey: Code { Code(rawValue: "duplicateKey") }
+        /// A transaction in a query has a put or a delete.
+        public static var notReadOnly: Code { Code(rawValue: "notReadOnly") }
+        /// The result would be larger than ``KeyValueLimits/resultBytes``.
+        public static var resultTooLarge: Code { Code(rawValue: "resultTooLarge") }
+        /// The lease does not exist, or has ended.
+        public static var leaseNotFound: Code { Code(rawValue: "leaseNotFound") }
+        /// A lease with this number exists.
+        public static var leaseExists: Code { Code(rawValue: "leaseExists") }
+        /// A time to live is above ``KeyValueLimits/timeToLive``.
+        public static var timeToLiveTooLong: Code { Code(rawValue: "timeToLiveTooLong") }
+        /// The store is larger than ``KeyValueLimits/sizeBytes``.
+        public static var storeFull: Code { Code(rawValue: "storeFull") }
+        /// The revision was compacted. ``KeyValueError/revision`` is the compacted revision.
+        public static var compacted: Code { Code(rawValue: "compacted") }
+        /// The revision is not reached yet. ``KeyValueError/revision`` is the present revision.
+        public static var futureRevision: Code { Code(rawValue: "futureRevision") }
         /// The format is unknown to this build.
-        public static var unknownVersion: Code { Code(description: "unknown version") }
+        public static var unknownVersion: Code { Code(rawValue: "unknownVersion") }
         /// The bytes are not in the format.
-        public static var malformed: Code { Code(description: "malformed") }
+        public static var malformed: Code { Code(rawValue: "malformed") }
     }
 
     public let code: Code
     public let description: String
+    /// The revision that the code names, if it names one.
+    public let revision: Revision?
 
-    static var emptyKey: KeyValueCodingError { KeyValueCodingError(code: .emptyKey, description: "the key is empty") }
+    init(_ code: Code, _ description: String, revision: Revision? = nil) {
+        self.code = code
+        self.description = description
+        self.revision = revision
+    }
+}
 
-    static func keyTooLong(_ count: Int) -> KeyValueCodingError {
-        KeyValueCodingError(
-            code: .keyTooLong,
-            description: "the key has \(count) bytes; at most \(KeyValueLimits.keyBytes) are allowed")
+extension KeyValueError {
+    static var emptyKey: Self { Self(.emptyKey, "the key is empty") }
+
+    static var resultTooLarge: Self {
+        Self(.resultTooLarge, "the result has more than \(KeyValueLimits.resultBytes) bytes; read the keys in pages")
     }
 
-    static func valueTooLong(_ count: Int) -> KeyValueCodingError {
-        KeyValueCodingError(
-            code: .valueTooLong,
-            description: "the value has \(count) bytes; at most \(KeyValueLimits.valueBytes) are allowed")
+    static func compacted(_ wanted: Revision, at compacted: Revision) -> Self {
+        Self(.compacted, "revision \(wanted) is compacted; the history begins at \(compacted)", revision: compacted)
     }
 
-    static func tooManyEntries(_ count: Int, limit: Int) -> KeyValueCodingError {
-        KeyValueCodingError(
-            code: .tooManyEntries, description: "the message has \(count) entries; at most \(limit) are allowed")
+    static func futureRevision(_ wanted: Revision, present: Revision) -> Self {
+        Self(.futureRevision, "revision \(wanted) is in the future; the store is at \(present)", revision: present)
     }
 
-    static func unknownVersion(_ version: UInt8) -> KeyValueCodingError {
-        KeyValueCodingError(
-            code: .unknownVersion,
-            description: "format version \(version) is not supported; this release supports "
-                + "only version 1")
+    static func leaseNotFound(_ id: LeaseID) -> Self {
+        Self(.leaseNotFound, "lease \(id) does not exist or has ended; ask for a new one")
     }
 
-    static func unknownKind(_ kind: UInt8) -> KeyValueCodingError { malformed("has the unknown kind \(kind)") }
-
-    static func malformed(_ why: String) -> KeyValueCodingError {
-        KeyValueCodingError(code: .malformed, description: "the message \(why)")
+    static func tooMany(_ count: Int, _ things: String, limit: Int) -> Self {
+        Self(.tooManyOperations, "the request has \(count) \(things); at most \(limit) are allowed")
     }
+
+    static func unknownKind(_ kind: UInt8) -> Self { malformed("has the unknown kind \(kind)") }
+
+    static func malformed(_ why: String) -> Self { Self(.malformed, "the message \(why)") }
 }

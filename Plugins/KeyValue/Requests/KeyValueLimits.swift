@@ -1,14 +1,72 @@
-/// The limits for commands, queries and answers. Larger ones are refused before they reach the log.
-public enum KeyValueLimits {
+/// The limits of a store. The command ``KeyValueCommand/setLimits(_:)`` sets them, so that all nodes agree.
+///
+/// Sizes are computed from the content: each version of a key counts with its key, its value and
+/// ``versionOverhead``. The static properties are the fixed limits of commands, queries and answers.
+public struct KeyValueLimits: Hashable, Sendable {
+    /// The size of keys, history and leases above which puts and grants are refused; 0 for no limit. Default: 2 GiB.
+    ///
+    /// A store that reaches it compacts its history down to a sixteenth of this size, whatever the other limits say.
+    public var sizeBytes: Int
+    /// The age, in the log's time, after which history is compacted; zero for no such rule. Default: one hour.
+    ///
+    /// History is compacted in parts, so it stays up to a sixteenth longer.
+    public var historyAge: Duration
+    /// The size of replaced and deleted versions above which the oldest are compacted; 0 for no such rule. Default:
+    /// 256 MiB.
+    public var historyBytes: Int
+
+    public init(sizeBytes: Int = 2 << 30, historyAge: Duration = .seconds(3600), historyBytes: Int = 256 << 20) {
+        self.sizeBytes = sizeBytes
+        self.historyAge = historyAge
+        self.historyBytes = historyBytes
+    }
+
     /// The longest key, in bytes. The shortest is one byte.
     public static var keyBytes: Int { 4 << 10 }
     /// The longest value, in bytes.
     public static var valueBytes: Int { 1 << 20 }
-    /// The maximum number of entries in one command of a restore. Each entry costs time on every node, however short it
-    /// is.
-    public static var restoreEntries: Int { 10_000 }
-    /// The maximum number of entries in one answer to a list.
-    public static var listEntries: Int { 10_000 }
-    /// The maximum size of the keys and values in one answer to a list. A single larger entry is still returned.
-    public static var listBytes: Int { 1 << 20 }
+    /// The bytes that each version of a key and each lease count for, beside key and value.
+    public static var versionOverhead: Int { 64 }
+    /// The longest list of comparisons or operations in a transaction. A nested one has what its parent leaves.
+    public static var operations: Int { 128 }
+    /// The maximum number of comparisons and operations in a transaction with all its nested ones.
+    public static var nestedOperations: Int { 1024 }
+    /// The maximum number of keys that one transaction compares, filters or sorts. Every node does that work.
+    public static var visitedKeys: Int { 1_000_000 }
+    /// The maximum number of leases in a renewal or a list, and of items or leases in a chunk of a restore.
+    public static var batchCount: Int { 10_000 }
+    /// The size of the items in one page of a range. A single larger item is still returned.
+    public static var pageBytes: Int { 1 << 20 }
+    /// The maximum size of the items that a transaction or a delete returns. Above it the request is refused.
+    public static var resultBytes: Int { 3 << 20 }
+    /// The times to live of leases. A shorter one is raised, and a longer one is refused.
+    public static var timeToLive: ClosedRange<Duration> { .seconds(2) ... .seconds(9_000_000_000) }
+
+    /// Returns the nanoseconds that a lease gets if it asks for `wanted`.
+    static func granted(_ wanted: Duration) throws(KeyValueError) -> Int64 {
+        guard wanted <= timeToLive.upperBound else {
+            throw KeyValueError(.timeToLiveTooLong, "a lease can live at most \(timeToLive.upperBound)")
+        }
+        return max(wanted, timeToLive.lowerBound).clampedNanoseconds
+    }
+}
+
+/// The numbers that describe a store.
+public struct KeyValueStatus: Hashable, Sendable {
+    /// The present revision.
+    public var revision: Revision
+    /// The oldest revision that can be read and watched; 0 if nothing was compacted.
+    public var compactedRevision: Revision
+    /// The number of keys.
+    public var keys: Int
+    /// The size of keys, history and leases, as ``KeyValueLimits`` counts it.
+    public var bytes: Int
+    /// The part of `bytes` that is replaced and deleted versions.
+    public var historyBytes: Int
+    /// The number of leases.
+    public var leases: Int
+    public var limits: KeyValueLimits
+
+    /// Whether puts and grants are refused because of ``KeyValueLimits/sizeBytes``.
+    public var isOverLimit: Bool { limits.sizeBytes > 0 && bytes > limits.sizeBytes }
 }

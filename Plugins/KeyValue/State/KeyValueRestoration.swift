@@ -1,6 +1,6 @@
 /// The state of restores through the log: the running one, and the result of the last one.
 ///
-/// A restore begins, sends its entries in numbered chunks, and ends. Until then the entries are gathered beside the
+/// A restore begins, sends its leases and items in numbered chunks, and ends. Until then they are gathered beside the
 /// present state and are not visible. The final command replaces the present state, at the same index on every node.
 /// Each command carries the number of its restore, so that repeating it has no further effect. Only one restore runs at
 /// a time, and a new one replaces one that never ended.
@@ -10,7 +10,7 @@ struct KeyValueRestoration: Sendable {
         var id: UInt64
         /// The number of the next chunk.
         var next: UInt32 = 0
-        var tree = PersistentTree<[UInt8]>()
+        var state = StoreState()
     }
 
     /// A restore that has completed.
@@ -24,53 +24,55 @@ struct KeyValueRestoration: Sendable {
     var pending: Pending?
     var ended: Ended?
 
-    var isEmpty: Bool { pending == nil && ended == nil }
-
     mutating func begin(_ id: UInt64) -> KeyValueOutput {
-        if pending?.id != id {
-            pending?.tree.removeAll()
-            pending = Pending(id: id)
-        }
+        if pending?.id != id { pending = Pending(id: id) }
         return .restoring(next: pending?.next ?? 0)
     }
 
     /// Adds a chunk of a restore.
     /// - Returns: The number of the next expected chunk. Chunks that were already added, or that come too early, are
     ///   ignored.
-    mutating func add(_ entries: [KeyValueEntry], chunk number: UInt32, of id: UInt64) -> KeyValueOutput {
+    mutating func add(
+        _ items: [KeyValueItem], leases: [KeyValueLease], chunk: UInt32, of id: UInt64, sizeLimit: Int
+    ) throws(KeyValueError) -> KeyValueOutput {
+        // A copy, so that a refused chunk changes nothing.
         guard var gathered = pending, gathered.id == id else { return .noRestoration }
-        guard number == gathered.next else { return .restoring(next: gathered.next) }
-        // Removed meanwhile, so that the tree has one owner and is not copied.
-        pending = nil
-        for entry in entries {
-            gathered.tree.updateValue(entry.value, forKey: ByteKey(entry.key))
+        guard chunk == gathered.next else { return .restoring(next: gathered.next) }
+        try gathered.state.checkRoom(sizeLimit)
+        for lease in leases where lease.id != 0 {
+            let timeToLive = try KeyValueLimits.granted(lease.timeToLive)
+            gathered.state.leases.set(LeaseTable.Lease(id: lease.id, timeToLive: timeToLive, deadline: 0))
         }
-        gathered.next += 1
+        for item in items {
+            try PutRequest(key: item.key, value: item.value).checkForm()
+            var header = KeyVersion.Header()
+            (header.createRevision, header.modRevision) = (item.createRevision, item.modRevision)
+            (header.version, header.lease) = (item.version, item.lease?.rawValue ?? 0)
+            guard item.createRevision > 0, item.version > 0, item.modRevision <= KeySpace.highestRevision,
+                item.key.withUnsafeBytes({ gathered.state.load(header, key: $0, value: item.value) })
+            else { throw .malformed("has an item that is repeated, has impossible revisions, or lacks its lease") }
+        }
+        gathered.next &+= 1
         pending = gathered
         return .restoring(next: gathered.next)
     }
 
-    /// Replaces `tree` with the gathered state if that is complete.
-    mutating func end(
-        _ id: UInt64, chunks: UInt32, keys: UInt64, replacing tree: inout PersistentTree<[UInt8]>
-    ) -> KeyValueOutput {
-        if let ended, ended.id == id { return .restored(before: ended.before, after: ended.after) }
-        guard let gathered = pending, gathered.id == id else { return .noRestoration }
-        guard gathered.next == chunks, gathered.tree.count == Int(clamping: keys) else {
-            return .restoring(next: gathered.next)
+    /// Ends a restore if it is complete.
+    /// - Returns: The output, and the gathered state if it is to replace the one that has `before` keys.
+    mutating func end(_ id: UInt64, chunks: UInt32, keys: UInt64, before: Int) -> (KeyValueOutput, StoreState?) {
+        if let ended, ended.id == id { return (.restored(before: ended.before, after: ended.after), nil) }
+        guard let gathered = pending, gathered.id == id else { return (.noRestoration, nil) }
+        guard gathered.next == chunks, gathered.state.keys.tree.count == keys else {
+            return (.restoring(next: gathered.next), nil)
         }
-        let done = Ended(id: id, before: UInt64(tree.count), after: UInt64(gathered.tree.count))
-        pending = nil
-        tree.removeAll()
-        tree = gathered.tree
-        ended = done
-        return .restored(before: done.before, after: done.after)
+        (pending, ended) = (nil, Ended(id: id, before: UInt64(before), after: keys))
+        return (.restored(before: UInt64(before), after: keys), gathered.state)
     }
 
-    mutating func abandon(_ id: UInt64) -> KeyValueOutput {
-        guard pending?.id == id else { return .noRestoration }
-        pending?.tree.removeAll()
+    /// - Returns: Whether the restore was running.
+    mutating func abandon(_ id: UInt64) -> Bool {
+        guard pending?.id == id else { return false }
         pending = nil
-        return .ok(existed: true)
+        return true
     }
 }

@@ -90,7 +90,7 @@ extension PackageTemplate {
                                 return "OK"
                             case (Array("GET".utf8), 2):
                                 let answer = try await machine.query(.get(key: words[1]))
-                                guard case .value(let value?) = answer else { return "NONE" }
+                                guard let value = answer.value else { return "NONE" }
                                 return String(decoding: value, as: UTF8.self)
                             default: return "ERROR write SET KEY VALUE or GET KEY"
                             }

@@ -30,8 +30,10 @@ struct CompareAndSetCommand: AsyncParsableCommand {
                 key: Array(key.utf8), expected: try ValueArgument.bytes(old), new: try ValueArgument.bytes(new)),
             isRepeated: true)
         await machine.close()
-        if case .mismatch(let current) = output {
-            guard let current else { throw Failure(.refused, "nothing was changed: key \(key) does not exist") }
+        if case .transaction(let result) = output, !result.succeeded {
+            guard case .range(let found) = result.results.first, let current = found.items.first?.value else {
+                throw Failure(.refused, "nothing was changed: key \(key) does not exist")
+            }
             let shown = String(decoding: escaped(Array(current.prefix(100))), as: UTF8.self)
             let rest = current.count > 100 ? "…" : ""
             throw Failure(.refused, "nothing was changed: the value of key \(key) is \(shown)\(rest)")

@@ -16,7 +16,9 @@ struct DeleteCommand: AsyncParsableCommand {
         let machine = try global.keyValue()
         let (output, index) = try await machine.apply(.delete(key: Array(key.utf8)))
         await machine.close()
-        if case .notFound = output { throw Failure(.keyNotFound, "key not found: \(key)") }
+        if case .delete(let result) = output, result.deleted == 0 {
+            throw Failure(.keyNotFound, "key not found: \(key)")
+        }
         try global.show(index)
     }
 }

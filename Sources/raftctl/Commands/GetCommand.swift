@@ -22,10 +22,7 @@ struct GetCommand: AsyncParsableCommand {
         let machine = try global.keyValue()
         let answer = try await machine.answer(.get(key: Array(key.utf8)), freshness.guarantee)
         await machine.close()
-        guard case .value(let value) = answer else {
-            throw Failure(.failed, "unexpected answer: not a value")
-        }
-        guard let value else { throw Failure(.keyNotFound, "key not found: \(key)") }
+        guard let value = answer.value else { throw Failure(.keyNotFound, "key not found: \(key)") }
         switch global.output {
         case .text: try StandardOutput.write(value + (StandardOutput.isTerminal ? [UInt8(ascii: "\n")] : []))
         case .json: try StandardOutput.write(json: JSON(key: Array(key.utf8), value: value))

@@ -24,7 +24,7 @@ struct KeyValueCalls {
     func apply(
         _ command: KeyValueCommand, isRepeated: Bool = false
     ) async throws(Failure) -> (output: KeyValueOutput, index: LogIndex?) {
-        let bytes = try Self.coding(.refused) { () throws(KeyValueCodingError) in try command.encoded() }
+        let bytes = try Self.coding(.refused) { () throws(KeyValueError) in try command.encoded() }
         let (output, index) = try await asking(isChange: true) { () async throws(RaftError) in
             isRepeated ? try await session.proposeForIndex(bytes) : try await client.proposeForIndex(bytes)
         }
@@ -32,30 +32,25 @@ struct KeyValueCalls {
     }
 
     func answer(_ query: KeyValueQuery, _ guarantee: ReadGuarantee) async throws(Failure) -> KeyValueAnswer {
-        let bytes = try Self.coding(.refused) { () throws(KeyValueCodingError) in try query.encoded() }
+        let bytes = try Self.coding(.refused) { () throws(KeyValueError) in try query.encoded() }
         let answer = try await asking { () async throws(RaftError) in
             try await client.query(bytes, guarantee)
         }
         return try Self.decode(answer) { try KeyValueAnswer(decoding: $0) }
     }
 
-    /// Visits the entries whose keys begin with `prefix`, in byte order. They come in parts, and each part shows one
-    /// moment.
+    /// Visits the entries whose keys begin with `prefix`, in byte order. They come in parts of one revision.
     func list(
         _ prefix: String, guarantee: ReadGuarantee,
-        part: ([KeyValueEntry], _ isLast: Bool) throws(Failure) -> Void
+        part: ([KeyValueItem], _ isLast: Bool) throws(Failure) -> Void
     ) async throws(Failure) {
-        var after: [UInt8]?
-        while true {
-            let answer = try await answer(
-                .list(prefix: Array(prefix.utf8), limit: UInt32(KeyValueLimits.listEntries), after: after), guarantee)
-            guard case .entries(let entries, let more) = answer else {
+        var next: RangeRequest? = RangeRequest(.prefix(Array(prefix.utf8)))
+        while let request = next {
+            guard case .range(let page) = try await answer(.range(request), guarantee) else {
                 throw Failure(.failed, "unexpected answer: not a list")
             }
-            let next = more ? entries.last : nil
-            try part(entries, next == nil)
-            guard let next else { return }
-            after = next.key
+            next = request.next(after: page)
+            try part(page.items, next == nil)
         }
     }
 
@@ -75,7 +70,7 @@ struct KeyValueCalls {
     }
 
     private static func coding<Value>(
-        _ status: ExitStatus, _ body: () throws(KeyValueCodingError) -> Value
+        _ status: ExitStatus, _ body: () throws(KeyValueError) -> Value
     ) throws(Failure) -> Value {
         do {
             return try body()

@@ -31,7 +31,7 @@ struct ListCommand: AsyncParsableCommand {
         if global.output == .json { try StandardOutput.write("]}\n") }
     }
 
-    private func show(_ entries: [KeyValueEntry], isFirst: Bool) throws(Failure) {
+    private func show(_ entries: [KeyValueItem], isFirst: Bool) throws(Failure) {
         var bytes: [UInt8] = []
         for (position, entry) in entries.enumerated() {
             switch global.output {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import RaftClient
 import RaftCore
 import RaftKeyValue
@@ -59,7 +60,7 @@ struct RestoreCommand: AsyncParsableCommand {
         var restore = RunningRestore(client, chunkBytes: Self.chunkBytes)
         let restored: (before: UInt64, index: LogIndex?)
         do {
-            restored = try await restore.run(machine.entries)
+            restored = try await restore.run(machine)
         } catch {
             await restore.close()
             throw error
@@ -77,8 +78,8 @@ struct RestoreCommand: AsyncParsableCommand {
     private func refuseForeign(_ header: BackupHeader, _ client: RaftClient) async throws(Failure) {
         let status = try await asking { () async throws(RaftError) in try await client.status() }
         guard let cluster = status.cluster, cluster != header.snapshot.cluster else { return }
-        let first = try await KeyValueCalls(client).answer(.list(prefix: [], limit: 1, after: nil), .linearizable)
-        if case .entries(let entries, _) = first, entries.isEmpty { return }
+        let first = try await KeyValueCalls(client).answer(.status, .linearizable)
+        if case .status(let store) = first, store.keys == 0 { return }
         throw Failure(
             .refused,
             "\(file) is a backup of cluster \(header.snapshot.cluster), called \(header.clusterName), and would "
@@ -129,15 +130,15 @@ private struct RunningRestore {
     func close() async { await machine.close() }
 
     /// - Returns: The number of keys before the restore, and the index of the entry that made it effective.
-    mutating func run(_ entries: KeyValueEntries) async throws(Failure) -> (before: UInt64, index: LogIndex?) {
+    mutating func run(_ backup: KeyValueMachine) async throws(Failure) -> (before: UInt64, index: LogIndex?) {
         do {
-            try await gather(entries)
+            try await gather(backup)
         } catch {
             await abandon()
             // Without the final command, the chunks have no effect, whatever their outcome.
             throw Self.withoutEffect(error.status == .unknown ? .unreachable : error.status, error.message)
         }
-        let (output, index) = try await end(UInt64(entries.count))
+        let (output, index) = try await end(UInt64(backup.count), after: backup.revision)
         guard case .restored(let before, _) = output else {
             await abandon()
             throw Self.withoutEffect(.refused, Self.why(output))
@@ -145,9 +146,11 @@ private struct RunningRestore {
         return (before, index)
     }
 
-    private func end(_ keys: UInt64) async throws(Failure) -> (KeyValueOutput, LogIndex?) {
+    private func end(_ keys: UInt64, after revision: Revision) async throws(Failure) -> (KeyValueOutput, LogIndex?) {
+        // The backup may come from a cluster that was further than this one.
+        let lowest = max(revision + 1_000_000_000, Revision(time(nil)) * 1_000_000)
         do {
-            return try await apply(.endRestore(id, chunks: chunks, keys: keys))
+            return try await apply(.endRestore(id, chunks: chunks, keys: keys, revision: lowest))
         } catch {
             throw error.status == .unknown ? error : Self.withoutEffect(error.status, error.message)
         }
@@ -157,11 +160,17 @@ private struct RunningRestore {
         Failure(status, "\(message): nothing was restored, and the state was not changed")
     }
 
-    private mutating func gather(_ entries: KeyValueEntries) async throws(Failure) {
+    private mutating func gather(_ backup: KeyValueMachine) async throws(Failure) {
         try await send(.beginRestore(id), expecting: 0)
-        var batch: [KeyValueEntry] = []
+        let leases = backup.leases
+        for start in stride(from: 0, to: leases.count, by: RestoreCommand.chunkEntries) {
+            let part = Array(leases[start...].prefix(RestoreCommand.chunkEntries))
+            try await send(.restore(id, chunk: chunks, items: [], leases: part), expecting: chunks + 1)
+            chunks += 1
+        }
+        var batch: [KeyValueItem] = []
         var size = 0
-        for entry in entries {
+        for entry in backup.items {
             let more = entry.key.count + entry.value.count
             if !batch.isEmpty, size + more > chunkBytes || batch.count >= RestoreCommand.chunkEntries {
                 try await send(batch[...])
@@ -174,9 +183,9 @@ private struct RunningRestore {
     }
 
     /// Sends the next chunk. Splits it in half if the cluster refuses a command of this size.
-    private mutating func send(_ batch: ArraySlice<KeyValueEntry>) async throws(Failure) {
+    private mutating func send(_ batch: ArraySlice<KeyValueItem>) async throws(Failure) {
         do {
-            try await send(.restore(id, chunk: chunks, entries: Array(batch)), expecting: chunks + 1)
+            try await send(.restore(id, chunk: chunks, items: Array(batch)), expecting: chunks + 1)
             chunks += 1
         } catch {
             guard error.code == .tooLarge, batch.count > 1 else { throw error }

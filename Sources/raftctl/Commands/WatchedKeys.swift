@@ -11,16 +11,16 @@ struct WatchedKeys {
         var value: [UInt8]?
     }
 
-    private var seen: [KeyValueEntry] = []
+    private var seen: [KeyValueItem] = []
     /// The entries found by the current pass.
-    private var found: [KeyValueEntry] = []
+    private var found: [KeyValueItem] = []
     /// The number of items in `seen` that the current pass has compared.
     private var passed = 0
 
     /// Adds the next part of a pass over all keys.
     /// - Parameter isLast: Whether this part is the last one.
     /// - Returns: The changes since the previous pass, in the order of the keys.
-    mutating func add(_ entries: [KeyValueEntry], isLast: Bool) -> [Change] {
+    mutating func add(_ entries: [KeyValueItem], isLast: Bool) -> [Change] {
         var changes: [Change] = []
         for entry in entries {
             pass(&changes) { $0.lexicographicallyPrecedes(entry.key) }

@@ -43,8 +43,9 @@ struct ScenarioClient: Sendable {
         let output = try await client.propose(try command.encoded())
         switch try output.withUnsafeBytes({ try KeyValueOutput(decoding: $0) }) {
         // Deleting a missing key counts as success.
-        case .ok, .notFound: return .done
-        case .mismatch, .restoring, .restored, .noRestoration: return .refused
+        case .put, .delete: return .done
+        case .transaction(let result): return result.succeeded ? .done : .refused
+        default: return .refused
         }
     }
 }

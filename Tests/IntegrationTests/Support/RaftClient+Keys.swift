@@ -16,9 +16,7 @@ extension RaftClient {
     func get(_ key: String, consistency: ReadGuarantee = .linearizable) async throws -> String? {
         let answer = try await query(
             try KeyValueQuery.get(key: Array(key.utf8)).encoded(), consistency)
-        guard case .value(let value) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) }) else {
-            return nil
-        }
+        let value = try answer.withUnsafeBytes { try KeyValueAnswer(decoding: $0) }.value
         return value.map { String(decoding: $0, as: UTF8.self) }
     }
 
@@ -27,19 +25,17 @@ extension RaftClient {
         _ prefix: String, consistency: ReadGuarantee = .linearizable
     ) async throws -> [String: String] {
         var found: [String: String] = [:]
-        var after: [UInt8]?
-        while true {
-            let answer = try await query(
-                try KeyValueQuery.list(prefix: Array(prefix.utf8), limit: 10_000, after: after).encoded(),
-                consistency)
-            guard
-                case .entries(let entries, let more) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) })
-            else { return found }
-            for entry in entries {
-                found[String(decoding: entry.key, as: UTF8.self)] = String(decoding: entry.value, as: UTF8.self)
+        var next: RangeRequest? = RangeRequest(.prefix(Array(prefix.utf8)))
+        while let request = next {
+            let answer = try await query(try KeyValueQuery.range(request).encoded(), consistency)
+            guard case .range(let page) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) }) else {
+                break
             }
-            guard more, let last = entries.last else { return found }
-            after = last.key
+            for item in page.items {
+                found[String(decoding: item.key, as: UTF8.self)] = String(decoding: item.value, as: UTF8.self)
+            }
+            next = request.next(after: page)
         }
+        return found
     }
 }

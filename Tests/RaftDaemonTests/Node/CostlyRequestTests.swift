@@ -83,7 +83,7 @@ struct CostlyRequestTests {
     @Test("If much of the space for answers is used, queries run on another thread")
     func answers() async throws {
         try await withNode { _, service in
-            let query = try KeyValueQuery.list(prefix: [], limit: 10_000, after: nil).encoded()
+            let query = try KeyValueQuery.range(RangeRequest(.all)).encoded()
             func thread(_ room: AnswerRoom) async -> pthread_t {
                 await withCheckedContinuation { continuation in
                     service.query(query, .stale, trace: nil, room: { room }) { _ in

@@ -92,11 +92,11 @@ struct LastNodeTests {
         let node = try await start()
         try await node.raft.wait(for: .role(.leader))
         let answer = try await node.raft.query(
-            try KeyValueQuery.list(prefix: [], limit: 9, after: nil).encoded(), .linearizable)
+            try KeyValueQuery.range(RangeRequest(.all)).encoded(), .linearizable)
         await node.shutdown()
-        guard case .entries(let entries, _) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) })
+        guard case .range(let page) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) })
         else { return [] }
-        return entries.map { String(decoding: $0.key, as: UTF8.self) }
+        return page.items.map { String(decoding: $0.key, as: UTF8.self) }
     }
 
     private func expectRefusedStart() async {

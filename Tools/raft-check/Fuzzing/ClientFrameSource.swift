@@ -41,7 +41,7 @@ struct ClientFrameSource: FrameSource {
         case 11: return .recording(from: 1)
         case 12: return .unsupported(0x3E)
         case 13: return .query(try KeyValueQuery.get(key: key(using: &random)).encoded(), consistency)
-        case 14: return .query(try KeyValueQuery.list(prefix: [], limit: .max, after: nil).encoded(), consistency)
+        case 14: return .query(try KeyValueQuery.range(RangeRequest(.all)).encoded(), consistency)
         case 15: return .translate(Array("[[[{".utf8), .command)
         default: return .propose(try command(using: &random))
         }
@@ -57,7 +57,7 @@ struct ClientFrameSource: FrameSource {
         let count = 1 << Int.random(in: 0...16, using: &random)
         let value = [UInt8](repeating: 1, count: count)
         let command: KeyValueCommand =
-            switch Int.random(in: 0...7, using: &random) {
+            switch Int.random(in: 0...9, using: &random) {
             case 0: .delete(key: key)
             case 1: .compareAndSet(key: key, expected: nil, new: value)
             case 2: .beginRestore(1)
@@ -65,9 +65,11 @@ struct ClientFrameSource: FrameSource {
             case 4:
                 .restore(
                     1, chunk: 0,
-                    entries: (0..<min(count, KeyValueLimits.restoreEntries)).map {
-                        KeyValueEntry(key: Array("\($0)".utf8), value: [])
+                    items: (0..<min(count, KeyValueLimits.batchCount)).map {
+                        KeyValueItem(key: Array("\($0)".utf8), createRevision: 2, modRevision: 2, version: 1)
                     })
+            case 5: .grant(LeaseID(rawValue: Int64(count)), timeToLive: .seconds(count % 7))
+            case 6: .put(key: key, value: value, lease: LeaseID(rawValue: Int64(count)))
             default: .put(key: key, value: value)
             }
         return try command.encoded()
@@ -86,9 +88,24 @@ struct ClientFrameSource: FrameSource {
         case .traceLevel(let level?, _): return level < .info ? .harmful : .harmless
         case .propose(let command), .proposeInSession(let command, _):
             let command = try? command.withUnsafeBytes { try KeyValueCommand(decoding: $0) }
-            if case .endRestore = command { return .harmful }
-            return .harmless
+            return command.map(Self.reachesOtherKeys) == true ? .harmful : .harmless
         default: return .harmless
+        }
+    }
+
+    /// Returns whether a command, which may be a damaged one, can remove or refuse the keys of the verifying client.
+    private static func reachesOtherKeys(_ command: KeyValueCommand) -> Bool {
+        switch command {
+        case .endRestore, .setLimits: true
+        case .delete(let delete): !delete.span.isSingleKey
+        case .transaction(let transaction):
+            (transaction.success + transaction.failure).contains { operation in
+                switch operation {
+                case .delete, .transaction: true
+                case .put, .range: false
+                }
+            }
+        default: false
         }
     }
 

@@ -47,7 +47,7 @@ struct VerifyingClient {
         let query = try KeyValueQuery.get(key: Self.name(key)).encoded()
         let bytes = try await retry("read") { try await client.query(query) }
         let expected = report.written[key].map { Array("\($0)".utf8) }
-        guard try bytes.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) }) == .value(expected) else {
+        guard try bytes.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) }).value == expected else {
             throw FuzzFailure("an acknowledged write is lost: key honest-\(key) is not \(report.written[key] ?? 0)")
         }
     }

@@ -1,0 +1,330 @@
+// The format of commands and queries. An encoder refuses what a decoder would refuse, so such a command never reaches
+// the log. All other faults of a request are refusals of the state machine.
+
+extension KeyValueCommand {
+    /// Returns the command as it is stored in the log.
+    /// - Throws: ``KeyValueError`` if a key, a value or a list is longer than ``KeyValueLimits`` allow.
+    public func encoded() throws(KeyValueError) -> [UInt8] {
+        var writer: KeyValueWriter
+        switch self {
+        case .put(let put):
+            writer = KeyValueFormat.writer(kind: 1, capacity: 15 + put.key.count + put.value.count)
+            try writer.write(put)
+        case .delete(let delete):
+            writer = KeyValueFormat.writer(kind: 2)
+            try writer.write(delete)
+        case .transaction(let transaction):
+            writer = KeyValueFormat.writer(kind: 3, capacity: 254)
+            try writer.write(transaction)
+        case .compact(let revision):
+            writer = KeyValueFormat.writer(kind: 4)
+            writer.write(revision)
+        case .grant(let id, let timeToLive):
+            writer = KeyValueFormat.writer(kind: 5)
+            writer.write(id)
+            writer.write(timeToLive)
+        case .revoke(let id):
+            writer = KeyValueFormat.writer(kind: 6)
+            writer.write(id)
+        case .keepAlive(let ids):
+            writer = KeyValueFormat.writer(kind: 7)
+            try writer.writeBatchCount(ids.count)
+            for id in ids { writer.write(id) }
+        case .setLimits(let limits):
+            writer = KeyValueFormat.writer(kind: 8)
+            writer.write(limits)
+        case .tick: writer = KeyValueFormat.writer(kind: 9)
+        case .beginRestore(let id):
+            writer = KeyValueFormat.writer(kind: 10)
+            writer.write(id)
+        case .restore(let id, let chunk, let items, let leases):
+            writer = KeyValueFormat.writer(kind: 11)
+            writer.write(id)
+            writer.write(chunk)
+            try writer.writeRestored(items, leases)
+        case .endRestore(let id, let chunks, let keys, let revision):
+            writer = KeyValueFormat.writer(kind: 12)
+            writer.write(id)
+            writer.write(chunks)
+            writer.write(keys)
+            writer.write(revision)
+        case .abandonRestore(let id):
+            writer = KeyValueFormat.writer(kind: 13)
+            writer.write(id)
+        }
+        return writer.bytes
+    }
+
+    /// Decodes a command. The result depends on the bytes alone.
+    /// - Throws: ``KeyValueError`` if `bytes` are not exactly one command.
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(KeyValueError) {
+        self = try KeyValueFormat.read(bytes) { kind, reader throws(KeyValueError) in
+            switch kind {
+            case 1: return .put(try reader.readPut())
+            case 2: return .delete(try reader.readDelete())
+            case 3: return .transaction(try reader.readTransaction())
+            case 4: return .compact(try reader.read())
+            case 5: return .grant(try reader.readLeaseID(), timeToLive: try reader.readTime())
+            case 6: return .revoke(LeaseID(rawValue: try reader.read()))
+            case 7: return .keepAlive(try reader.readLeaseIDs())
+            case 8: return .setLimits(try reader.readLimits())
+            case 9: return .tick
+            case 10: return .beginRestore(try reader.read())
+            case 11:
+                return .restore(
+                    try reader.read(), chunk: try reader.read(),
+                    items: try reader.readItems(atMost: KeyValueLimits.batchCount),
+                    leases: try reader.readList(atMost: KeyValueLimits.batchCount) { reader throws(KeyValueError) in
+                        let id = LeaseID(rawValue: try reader.read())
+                        return KeyValueLease(id: id, timeToLive: try reader.readTime(), deadline: .zero)
+                    })
+            case 12:
+                return .endRestore(
+                    try reader.read(), chunks: try reader.read(), keys: try reader.read(), revision: try reader.read())
+            case 13: return .abandonRestore(try reader.read())
+            default: throw .unknownKind(kind)
+            }
+        }
+    }
+}
+
+extension KeyValueQuery {
+    /// Returns the query as a client sends it.
+    /// - Throws: ``KeyValueError`` if a key, a value or a list is longer than ``KeyValueLimits`` allow.
+    public func encoded() throws(KeyValueError) -> [UInt8] {
+        var writer: KeyValueWriter
+        switch self {
+        case .range(let range):
+            writer = KeyValueFormat.writer(kind: 1, capacity: 62 + range.span.key.count + range.span.rangeEnd.count)
+            try writer.write(range)
+        case .transaction(let transaction):
+            writer = KeyValueFormat.writer(kind: 2, capacity: 254)
+            try writer.write(transaction)
+        case .lease(let id, let withKeys):
+            writer = KeyValueFormat.writer(kind: 3)
+            writer.write(id)
+            writer.writeBool(withKeys)
+        case .leases(let after):
+            writer = KeyValueFormat.writer(kind: 4)
+            writer.write(after)
+        case .status: writer = KeyValueFormat.writer(kind: 5)
+        }
+        return writer.bytes
+    }
+
+    /// Decodes a query.
+    /// - Throws: ``KeyValueError`` if `bytes` are not exactly one query.
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(KeyValueError) {
+        self = try KeyValueFormat.read(bytes) { kind, reader throws(KeyValueError) in
+            switch kind {
+            case 1: return .range(try reader.readRange())
+            case 2: return .transaction(try reader.readTransaction())
+            case 3: return .lease(LeaseID(rawValue: try reader.read()), withKeys: try reader.readBool())
+            case 4: return .leases(after: try reader.readLeaseID())
+            case 5: return .status
+            default: throw .unknownKind(kind)
+            }
+        }
+    }
+}
+
+extension KeyValueWriter {
+    mutating func write(_ span: KeySpan) throws(KeyValueError) {
+        try KeyValueLimits.check(bound: max(span.key.count, span.rangeEnd.count))
+        writeKey(span.key)
+        writeKey(span.rangeEnd)
+    }
+
+    mutating func write(_ limits: KeyValueLimits) {
+        write(Int64(limits.sizeBytes))
+        write(limits.historyAge)
+        write(Int64(limits.historyBytes))
+    }
+
+    /// Writes flags, the key, the value, and the lease if a flag says that there is one.
+    fileprivate mutating func write(_ put: PutRequest) throws(KeyValueError) {
+        try KeyValueLimits.check(key: put.key.count)
+        try KeyValueLimits.check(value: put.value.count)
+        write(put.returnsPrevious.bit(0) | put.keepsValue.bit(1) | put.keepsLease.bit(2) | (put.lease != nil).bit(3))
+        writeKey(put.key)
+        writeValue(put.value)
+        if let lease = put.lease { write(lease) }
+    }
+
+    fileprivate mutating func write(_ delete: DeleteRequest) throws(KeyValueError) {
+        try write(delete.span)
+        writeBool(delete.returnsPrevious)
+    }
+
+    /// Writes the span, flags, and the sort target and all numbers if a flag says that one of them is set.
+    fileprivate mutating func write(_ range: RangeRequest) throws(KeyValueError) {
+        try write(range.span)
+        let filters = range.minModRevision | range.maxModRevision | range.minCreateRevision | range.maxCreateRevision
+        let isLong = filters != 0 || range.revision != 0 || range.limit | range.skip != 0 || range.sortTarget != .key
+        write(range.isDescending.bit(0) | range.keysOnly.bit(1) | range.countOnly.bit(2) | isLong.bit(3))
+        guard isLong else { return }
+        write(range.sortTarget.rawValue)
+        for number in [range.revision, Int64(range.limit), Int64(range.skip)] { write(number) }
+        for number in [range.minModRevision, range.maxModRevision] { write(number) }
+        for number in [range.minCreateRevision, range.maxCreateRevision] { write(number) }
+    }
+
+    fileprivate mutating func write(_ transaction: KeyValueTransaction) throws(KeyValueError) {
+        var total = 0
+        try write(transaction, room: KeyValueLimits.operations, total: &total)
+    }
+
+    /// Writes the lengths of the three lists, a byte each, and then their elements.
+    private mutating func write(_ transaction: KeyValueTransaction, room: Int, total: inout Int) throws(KeyValueError) {
+        let (comparisons, success, failure) = (transaction.comparisons, transaction.success, transaction.failure)
+        let room = try KeyValueTransaction.check(
+            lengths: comparisons.count, success.count, failure.count, room: room, total: &total)
+        for count in [comparisons.count, success.count, failure.count] { write(UInt8(count)) }
+        for comparison in comparisons { try write(comparison) }
+        for operation in [success, failure].joined() {
+            switch operation {
+            case .range(let range):
+                write(0 as UInt8)
+                try write(range)
+            case .put(let put):
+                write(1 as UInt8)
+                try write(put)
+            case .delete(let delete):
+                write(2 as UInt8)
+                try write(delete)
+            case .transaction(let inner):
+                write(3 as UInt8)
+                try write(inner, room: room, total: &total)
+            }
+        }
+    }
+
+    private mutating func write(_ comparison: KeyValueComparison) throws(KeyValueError) {
+        try write(comparison.span)
+        write(comparison.relation.rawValue)
+        let kind: UInt8
+        let number: Int64
+        switch comparison.target {
+        case .version(let version): (kind, number) = (0, version)
+        case .createRevision(let revision): (kind, number) = (1, revision)
+        case .modRevision(let revision): (kind, number) = (2, revision)
+        case .lease(let id): (kind, number) = (3, id?.rawValue ?? 0)
+        case .value(let value):
+            try KeyValueLimits.check(value: value.count)
+            write(4 as UInt8)
+            return writeValue(value)
+        }
+        write(kind)
+        write(number)
+    }
+
+    fileprivate mutating func writeBatchCount(_ count: Int) throws(KeyValueError) {
+        let limit = KeyValueLimits.batchCount
+        guard count <= limit else { throw .tooMany(count, "elements in one list", limit: limit) }
+        writeCount(count)
+    }
+
+    fileprivate mutating func writeRestored(_ items: [KeyValueItem], _ leases: [KeyValueLease]) throws(KeyValueError) {
+        try writeBatchCount(items.count)
+        for item in items {
+            try KeyValueLimits.check(key: item.key.count)
+            try KeyValueLimits.check(value: item.value.count)
+            write(item)
+        }
+        try writeBatchCount(leases.count)
+        for lease in leases {
+            write(lease.id)
+            write(lease.timeToLive)
+        }
+    }
+}
+
+extension KeyValueReader {
+    mutating func readSpan() throws(KeyValueError) -> KeySpan {
+        KeySpan(key: try readBound(), rangeEnd: try readBound())
+    }
+
+    mutating func readLimits() throws(KeyValueError) -> KeyValueLimits {
+        KeyValueLimits(sizeBytes: try readInt(), historyAge: try readTime(), historyBytes: try readInt())
+    }
+
+    mutating func readLeaseIDs() throws(KeyValueError) -> [LeaseID] {
+        try readList(atMost: KeyValueLimits.batchCount) { reader throws(KeyValueError) in
+            LeaseID(rawValue: try reader.read())
+        }
+    }
+
+    fileprivate mutating func readPut() throws(KeyValueError) -> PutRequest {
+        let flags = try readByte(below: 16)
+        var put = PutRequest(key: try readKey(), value: try readValue(), returnsPrevious: flags & 1 != 0)
+        (put.keepsValue, put.keepsLease) = (flags & 2 != 0, flags & 4 != 0)
+        if flags & 8 != 0 { put.lease = LeaseID(rawValue: try read()) }
+        return put
+    }
+
+    fileprivate mutating func readDelete() throws(KeyValueError) -> DeleteRequest {
+        DeleteRequest(try readSpan(), returnsPrevious: try readBool())
+    }
+
+    fileprivate mutating func readRange() throws(KeyValueError) -> RangeRequest {
+        var range = RangeRequest(try readSpan())
+        let flags = try readByte(below: 16)
+        (range.isDescending, range.keysOnly, range.countOnly) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0)
+        guard flags & 8 != 0 else { return range }
+        range.sortTarget = try readCase()
+        (range.revision, range.limit, range.skip) = (try read(), try readInt(), try readInt())
+        (range.minModRevision, range.maxModRevision) = (try read(), try read())
+        (range.minCreateRevision, range.maxCreateRevision) = (try read(), try read())
+        return range
+    }
+
+    fileprivate mutating func readTransaction() throws(KeyValueError) -> KeyValueTransaction {
+        var total = 0
+        return try readTransaction(room: KeyValueLimits.operations, total: &total)
+    }
+
+    /// Each level takes at least 1 of `room`, which so bounds the depth too.
+    private mutating func readTransaction(room: Int, total: inout Int) throws(KeyValueError) -> KeyValueTransaction {
+        let counts = (Int(try read(UInt8.self)), Int(try read(UInt8.self)), Int(try read(UInt8.self)))
+        let room = try KeyValueTransaction.check(lengths: counts.0, counts.1, counts.2, room: room, total: &total)
+        var transaction = KeyValueTransaction()
+        for _ in 0..<counts.0 { transaction.comparisons.append(try readComparison()) }
+        for _ in 0..<counts.1 { transaction.success.append(try readOperation(room: room, total: &total)) }
+        for _ in 0..<counts.2 { transaction.failure.append(try readOperation(room: room, total: &total)) }
+        return transaction
+    }
+
+    private mutating func readOperation(room: Int, total: inout Int) throws(KeyValueError) -> KeyValueOperation {
+        switch try readByte(below: 4) {
+        case 0: .range(try readRange())
+        case 1: .put(try readPut())
+        case 2: .delete(try readDelete())
+        default: .transaction(try readTransaction(room: room, total: &total))
+        }
+    }
+
+    private mutating func readComparison() throws(KeyValueError) -> KeyValueComparison {
+        let span = try readSpan()
+        let relation: KeyValueComparison.Relation = try readCase()
+        let target: KeyValueComparison.Target =
+            switch try readByte(below: 5) {
+            case 0: .version(try read())
+            case 1: .createRevision(try read())
+            case 2: .modRevision(try read())
+            case 3: .lease(try readLeaseID())
+            default: .value(try readValue())
+            }
+        return KeyValueComparison(span, relation, to: target)
+    }
+
+    private mutating func readCase<Case: RawRepresentable<UInt8>>() throws(KeyValueError) -> Case {
+        let byte: UInt8 = try read()
+        guard let value = Case(rawValue: byte) else { throw .unknownKind(byte) }
+        return value
+    }
+}
+
+extension Bool {
+    /// Returns a byte in which only the bit at `place` can be set.
+    fileprivate func bit(_ place: UInt8) -> UInt8 { self ? 1 << place : 0 }
+}

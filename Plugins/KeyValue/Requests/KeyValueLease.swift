@@ -1,0 +1,40 @@
+/// The number of a lease. No lease has the number 0. It is shown in hexadecimal, as etcd does.
+public struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable, Codable, ExpressibleByIntegerLiteral,
+    CustomStringConvertible
+{
+    public var rawValue: Int64
+
+    public init(rawValue: Int64) { self.rawValue = rawValue }
+    public init(integerLiteral value: Int64) { rawValue = value }
+
+    /// Creates the lease of a stored number, in which 0 means no lease.
+    init?(stored number: Int64) {
+        guard number != 0 else { return nil }
+        rawValue = number
+    }
+
+    public var description: String { String(rawValue, radix: 16) }
+
+    public static func < (lhs: LeaseID, rhs: LeaseID) -> Bool { lhs.rawValue < rhs.rawValue }
+}
+
+/// A promise that keys stay until a deadline. When the lease ends, they are deleted in one revision.
+public struct KeyValueLease: Hashable, Sendable {
+    public var id: LeaseID
+    /// The time that the grant and each renewal give.
+    public var timeToLive: Duration
+    /// The end of the lease, in the log's time. Subtract a node's estimate of that time to get the time that is left.
+    public var deadline: Duration
+    /// The number of attached keys.
+    public var keyCount: Int
+    /// The attached keys in order, if they were asked for. They are cut at ``KeyValueLimits/pageBytes``.
+    public var keys: [[UInt8]]
+
+    public init(id: LeaseID, timeToLive: Duration, deadline: Duration, keyCount: Int = 0, keys: [[UInt8]] = []) {
+        self.id = id
+        self.timeToLive = timeToLive
+        self.deadline = deadline
+        self.keyCount = keyCount
+        self.keys = keys
+    }
+}

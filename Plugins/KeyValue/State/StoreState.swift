@@ -1,0 +1,76 @@
+/// The content of a store: its keys and its leases. It keeps the two in agreement.
+///
+/// Its functions expect requests that were checked, and leave it to the caller to commit the revision.
+struct StoreState: Sendable {
+    var keys = KeySpace()
+    var leases = LeaseTable()
+
+    /// The size, as ``KeyValueLimits`` counts it.
+    var bytes: Int { keys.presentBytes + keys.historyBytes + leases.count * KeyValueLimits.versionOverhead }
+
+    /// Throws if the store is too large to grow.
+    func checkRoom(_ limit: Int) throws(KeyValueError) {
+        guard limit > 0, bytes > limit else { return }
+        throw KeyValueError(
+            .storeFull, "the store has \(bytes) bytes, and its limit is \(limit); delete keys or raise the limit")
+    }
+
+    /// Throws if the present state does not allow a put.
+    func check(_ put: PutRequest, sizeLimit: Int) throws(KeyValueError) {
+        try checkRoom(sizeLimit)
+        if let id = put.lease, id != 0, leases[id] == nil { throw .leaseNotFound(id) }
+        if put.keepsValue || put.keepsLease, keys.find(put.key) == nil {
+            throw KeyValueError(.keyNotFound, "the key does not exist, so it has no value or lease to keep")
+        }
+    }
+
+    mutating func put(_ put: PutRequest) -> PutResult {
+        let old = put.returnsPrevious || put.keepsValue || put.keepsLease ? keys.find(put.key)?.item() : nil
+        let lease = put.keepsLease ? old?.lease : LeaseID(stored: put.lease?.rawValue ?? 0)
+        write(put.key, value: put.keepsValue ? old?.value ?? [] : put.value, lease: lease)
+        return PutResult(revision: keys.pendingRevision, previous: put.returnsPrevious ? old : nil)
+    }
+
+    /// - Parameter room: The size of the items that may still be returned. If they are larger, nothing is deleted.
+    mutating func delete(_ delete: DeleteRequest, room: inout Int) throws(KeyValueError) -> DeleteResult {
+        var found: [[UInt8]] = []
+        var previous: [KeyValueItem] = []
+        keys.scan(delete.span) { version in
+            found.append([UInt8](version.row.key))
+            guard delete.returnsPrevious else { return true }
+            previous.append(version.item())
+            room -= version.size
+            return room >= 0
+        }
+        guard room >= 0 else { throw .resultTooLarge }
+        for key in found { write(key, value: nil, lease: nil) }
+        return DeleteResult(revision: keys.pendingRevision, deleted: found.count, previous: previous)
+    }
+
+    /// Ends a lease, and deletes its keys in a revision of their own.
+    /// - Returns: The number of deleted keys.
+    @discardableResult
+    mutating func revoke(_ id: LeaseID) -> Int {
+        let attached = leases.keys(of: id)
+        for key in attached { write(key, value: nil, lease: nil) }
+        leases.remove(id)
+        keys.commit()
+        return attached.count
+    }
+
+    /// Adds the present version of a key from a snapshot or a backup. Its lease must have been added before.
+    /// - Returns: False if the version is not valid, or if the key is there already.
+    mutating func load(_ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: [UInt8]?) -> Bool {
+        let lease = LeaseID(stored: header.lease)
+        guard !key.isEmpty, header.createRevision <= header.modRevision,
+            lease.map({ value != nil && leases[$0] != nil }) ?? true, keys.load(header, key: key, value: value)
+        else { return false }
+        if lease != nil { leases.move([UInt8](key), from: nil, to: lease) }
+        return true
+    }
+
+    private mutating func write(_ key: [UInt8], value: [UInt8]?, lease: LeaseID?) {
+        let old = keys.write(key, value: value, lease: lease)
+        if old != lease { leases.move(key, from: old, to: lease) }
+    }
+}

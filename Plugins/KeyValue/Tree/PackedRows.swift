@@ -1,0 +1,157 @@
+/// Up to 64 rows of bytes, side by side in one allocation. It is the content of a tree's node or of a page of history.
+///
+/// A copy is one `memcpy`, and a search touches no other object. Only large values are arrays of their own, which
+/// copies share.
+struct PackedRows: ~Copyable {
+    static var maximumCount: Int { 64 }
+    /// The size of the table at the start of `memory`: where each row begins, and where the last one ends.
+    private static var tableBytes: Int { 4 * (maximumCount + 1) }
+
+    private var memory: UnsafeMutableRawPointer
+    /// The room for rows, in bytes.
+    private var capacity: Int
+    /// A slot for each possible row, all initialized. Nil until a row has a large value.
+    private var largeValues: UnsafeMutablePointer<[UInt8]?>?
+    private(set) var count = 0
+
+    init(capacity: Int = 0) {
+        self.capacity = capacity
+        memory = .allocate(byteCount: Self.tableBytes + capacity, alignment: 4)
+        memory.initializeMemory(as: UInt32.self, repeating: 0, count: Self.maximumCount + 1)
+    }
+
+    /// Copies some rows of `other`, with room for `spare` more bytes.
+    init(_ range: Range<Int>, of other: borrowing PackedRows, spare: Int = 0) {
+        self.init(capacity: other.bytes(of: range).count + spare)
+        append(range, of: other)
+    }
+
+    deinit {
+        memory.deallocate()
+        largeValues?.deinitialize(count: Self.maximumCount).deallocate()
+    }
+
+    private var offsets: UnsafeMutablePointer<UInt32> { memory.assumingMemoryBound(to: UInt32.self) }
+    private var base: UnsafeMutableRawPointer { memory + Self.tableBytes }
+
+    // MARK: Reading
+
+    var byteCount: Int { Int(offsets[count]) }
+    var spareBytes: Int { capacity - byteCount }
+    var mayHaveLargeValues: Bool { largeValues != nil }
+
+    subscript(index: Int) -> Row {
+        precondition(index >= 0 && index < count)
+        return Row(start: base + Int(offsets[index]), largeSlot: largeValues.map { UnsafePointer($0 + index) })
+    }
+
+    /// Returns the bytes of some rows, without their large values.
+    func bytes(of range: Range<Int>) -> UnsafeRawBufferPointer {
+        precondition(range.lowerBound >= 0 && range.upperBound <= count)
+        let start = Int(offsets[range.lowerBound])
+        return UnsafeRawBufferPointer(start: base + start, count: Int(offsets[range.upperBound]) - start)
+    }
+
+    /// Returns the index of the first row from `first` on whose key is not below `key`, and whether it is equal. The
+    /// rows must be sorted.
+    func search(_ key: UnsafeRawBufferPointer, from first: Int = 0) -> (index: Int, isFound: Bool) {
+        var (low, high) = (first, count)
+        while low < high {
+            let middle = (low &+ high) &>> 1
+            let order = Row(start: base + Int(offsets[middle]), largeSlot: nil).key.compare(to: key)
+            if order == 0 { return (middle, true) }
+            if order < 0 { low = middle &+ 1 } else { high = middle }
+        }
+        return (low, false)
+    }
+
+    // MARK: Writing
+
+    /// Inserts or replaces a row. `key` must not point into these rows.
+    /// - Returns: The place of the payload, which the caller fills.
+    @discardableResult
+    mutating func write(
+        at index: Int, replacing: Bool = false, key: UnsafeRawBufferPointer, flags: Row.Flags = [],
+        payloadBytes: Int = 0, large: [UInt8]? = nil
+    ) -> UnsafeMutableRawPointer {
+        if !replacing { insertEmptyRow(at: index) }
+        resizeRow(at: index, to: Row.headerBytes + key.count + payloadBytes)
+        let start = base + Int(offsets[index])
+        start.store(UInt16(key.count), at: 0)
+        start.store(UInt16(payloadBytes), at: 2)
+        start.store(flags.rawValue | (large == nil ? 0 : Row.Flags.large.rawValue), at: 4)
+        start.store(key, at: Row.headerBytes)
+        if large != nil || largeValues != nil { largeSlots()[index] = large }
+        return start + Row.headerBytes + key.count
+    }
+
+    /// Frees the large value of a row.
+    mutating func removeLargeValue(at index: Int) {
+        (base + Int(offsets[index])).store(self[index].flags.subtracting(.large).rawValue, at: 4)
+        largeValues?[index] = nil
+    }
+
+    mutating func remove(at index: Int) {
+        resizeRow(at: index, to: 0)
+        (offsets + index).update(from: offsets + index + 1, count: count - index)
+        count -= 1
+        guard let largeValues else { return }
+        (largeValues + index).deinitialize(count: 1)
+        (largeValues + index).moveInitialize(from: largeValues + index + 1, count: count - index)
+        (largeValues + count).initialize(to: nil)
+    }
+
+    mutating func append(_ range: Range<Int>, of other: borrowing PackedRows) {
+        precondition(count + range.count <= Self.maximumCount)
+        let added = other.bytes(of: range)
+        reserve(byteCount + added.count)
+        base.store(added, at: byteCount)
+        let shift = offsets[count] &- other.offsets[range.lowerBound]
+        let (target, source) = (offsets + count + 1, other.offsets + range.lowerBound + 1)
+        for index in 0..<range.count { target[index] = source[index] &+ shift }
+        if let values = other.largeValues {
+            (largeSlots() + count).update(from: values + range.lowerBound, count: range.count)
+        }
+        count += range.count
+    }
+
+    private mutating func insertEmptyRow(at index: Int) {
+        precondition(index >= 0 && index <= count && count < Self.maximumCount)
+        (offsets + index + 1).update(from: offsets + index, count: count - index + 1)
+        if let largeValues {
+            // The slot after the last row holds nil, so it can be overwritten.
+            (largeValues + index + 1).moveInitialize(from: largeValues + index, count: count - index)
+            (largeValues + index).initialize(to: nil)
+        }
+        count += 1
+    }
+
+    private mutating func resizeRow(at index: Int, to size: Int) {
+        precondition(index >= 0 && index < count)
+        let end = Int(offsets[index + 1])
+        let growth = size - (end - Int(offsets[index]))
+        guard growth != 0 else { return }
+        reserve(byteCount + growth)
+        (base + end + growth).copyMemory(from: base + end, byteCount: byteCount - end)
+        let (later, shift) = (offsets + index + 1, UInt32(truncatingIfNeeded: growth))
+        for step in 0..<count - index { later[step] &+= shift }
+    }
+
+    private mutating func reserve(_ bytes: Int) {
+        guard bytes > capacity else { return }
+        capacity = bytes + bytes / 4
+        let larger = UnsafeMutableRawPointer.allocate(byteCount: Self.tableBytes + capacity, alignment: 4)
+        larger.initializeMemory(as: UInt32.self, from: offsets, count: Self.maximumCount + 1)
+        (larger + Self.tableBytes).copyMemory(from: base, byteCount: byteCount)
+        memory.deallocate()
+        memory = larger
+    }
+
+    private mutating func largeSlots() -> UnsafeMutablePointer<[UInt8]?> {
+        if let largeValues { return largeValues }
+        let slots = UnsafeMutablePointer<[UInt8]?>.allocate(capacity: Self.maximumCount)
+        slots.initialize(repeating: nil, count: Self.maximumCount)
+        largeValues = slots
+        return slots
+    }
+}

@@ -1,0 +1,68 @@
+import Glibc
+
+/// A view of one row of ``PackedRows``: a key, a payload, and perhaps a large value that lies elsewhere.
+///
+/// It owns nothing. It is valid only while its rows are alive and unchanged.
+///
+/// The bytes are the length of the key (2), the length of the payload (2), the flags (1), the key and the payload.
+/// Numbers are little-endian, so snapshots contain rows as they are.
+struct Row {
+    struct Flags: OptionSet {
+        let rawValue: UInt8
+
+        /// The key is deleted. A tree does not count such a row.
+        static var tombstone: Flags { Flags(rawValue: 1) }
+        /// The row has a large value.
+        static var large: Flags { Flags(rawValue: 2) }
+        /// The row is a change in the history that has deleted its key.
+        static var deletion: Flags { Flags(rawValue: 4) }
+    }
+
+    static var headerBytes: Int { 5 }
+
+    let start: UnsafeRawPointer
+    let largeSlot: UnsafePointer<[UInt8]?>?
+
+    private var keyBytes: Int { Int(start.number(at: 0, as: UInt16.self)) }
+    var flags: Flags { Flags(rawValue: start.load(fromByteOffset: 4, as: UInt8.self)) }
+    var isTombstone: Bool { flags.rawValue & Flags.tombstone.rawValue != 0 }
+    var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start + Self.headerBytes, count: keyBytes) }
+    var payload: UnsafeRawPointer { start + Self.headerBytes + keyBytes }
+    var payloadBytes: Int { Int(start.number(at: 2, as: UInt16.self)) }
+    var large: [UInt8]? { largeSlot?.pointee }
+}
+
+extension UnsafeRawPointer {
+    /// Reads a little-endian number at any alignment.
+    @inline(__always)
+    func number<Number: FixedWidthInteger & BitwiseCopyable>(at offset: Int, as type: Number.Type = Number.self)
+        -> Number
+    {
+        Number(littleEndian: loadUnaligned(fromByteOffset: offset, as: Number.self))
+    }
+}
+
+extension UnsafeMutableRawPointer {
+    /// Writes a little-endian number at any alignment.
+    @inline(__always)
+    func store<Number: FixedWidthInteger & BitwiseCopyable>(_ number: Number, at offset: Int) {
+        storeBytes(of: number.littleEndian, toByteOffset: offset, as: Number.self)
+    }
+
+    @inline(__always)
+    func store(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
+        if let source = bytes.baseAddress { (self + offset).copyMemory(from: source, byteCount: bytes.count) }
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Returns a number below, equal to or above 0 if these bytes sort before, with or after `other`.
+    @inline(__always)
+    func compare(to other: UnsafeRawBufferPointer) -> Int {
+        guard let left = baseAddress, let right = other.baseAddress else { return count - other.count }
+        let order = memcmp(left, right, count < other.count ? count : other.count)
+        return order != 0 ? Int(order) : count &- other.count
+    }
+
+    func compare(to other: [UInt8]) -> Int { other.withUnsafeBytes { compare(to: $0) } }
+}
