@@ -1,0 +1,26 @@
+// swift-tools-version: 6.2
+import PackageDescription
+
+// This is a package of its own, so that swift-raft does not depend on a web framework.
+let package = Package(
+    name: "Servers",
+    dependencies: [
+        .package(name: "swift-raft", path: "../..", traits: []),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
+        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
+    ],
+    targets: [
+        .executableTarget(
+            name: "Seats",
+            dependencies: [
+                .product(name: "RaftService", package: "swift-raft"),
+                .product(name: "Hummingbird", package: "hummingbird"),
+                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            ],
+            path: "Seats"),
+        .testTarget(
+            name: "SeatsTests",
+            dependencies: ["Seats", .product(name: "RaftTesting", package: "swift-raft")],
+            path: "SeatsTests"),
+    ]
+)

@@ -1,0 +1,82 @@
+import RaftService
+
+/// The seats of a hall. A guest reserves a seat, and loses it again unless they pay in time.
+struct Hall: StateMachine, Codable {
+    enum Command: Codable {
+        /// The time to pay is in the command, because the options of two processes may differ.
+        case reserve(seat: Int, guest: String, hold: Duration)
+        case pay(seat: Int, guest: String)
+        /// Ends the reservations whose time is over.
+        case expire
+    }
+
+    struct Booking: Codable, Equatable {
+        var guest: String
+        /// The end of the reservation, in the log's time; nil if the seat is paid.
+        var deadline: Duration?
+    }
+
+    static let seats = 1...1000
+    static var usesTime: Bool { true }
+
+    private(set) var bookings: [Int: Booking] = [:]
+    /// The number of the latest change.
+    private(set) var lastChange = 0
+    private var now = Duration.zero
+
+    mutating func advance(to entry: EntryPosition) { now = entry.time }
+
+    var nextTimer: CommandTimer<Command>? {
+        bookings.values.lazy.compactMap(\.deadline).min().map { CommandTimer(at: $0, .expire) }
+    }
+
+    /// Applies a command. A guest may repeat one: it then changes nothing.
+    mutating func apply(_ command: Command) throws -> [Change] {
+        switch command {
+        case .reserve(let seat, let guest, let hold):
+            guard Self.seats.contains(seat) else { throw CommandRefused(SeatError.noSuchSeat) }
+            if bookings[seat]?.guest == guest { return [] }
+            guard bookings[seat] == nil else { throw CommandRefused(SeatError.taken) }
+            bookings[seat] = Booking(guest: guest, deadline: now + min(hold, .seconds(3600)))
+            return [record(.reserved, seat: seat, guest: guest)]
+        case .pay(let seat, let guest):
+            guard let booking = bookings[seat], booking.guest == guest, !isOver(booking) else {
+                throw CommandRefused(SeatError.notReserved)
+            }
+            if booking.deadline == nil { return [] }
+            bookings[seat]?.deadline = nil
+            return [record(.paid, seat: seat, guest: guest)]
+        case .expire:
+            // The order of a dictionary differs between nodes.
+            return bookings.filter { isOver($0.value) }.sorted { $0.key < $1.key }.map { seat, booking in
+                bookings[seat] = nil
+                return record(.expired, seat: seat, guest: booking.guest)
+            }
+        }
+    }
+
+    private func isOver(_ booking: Booking) -> Bool { booking.deadline.map { $0 <= now } ?? false }
+
+    private mutating func record(_ kind: Change.Kind, seat: Int, guest: String) -> Change {
+        lastChange += 1
+        return Change(number: lastChange, kind: kind, seat: seat, guest: guest)
+    }
+}
+
+/// A change of one seat.
+struct Change: Codable, Equatable {
+    enum Kind: String, Codable { case reserved, paid, expired }
+
+    /// The position among all changes, from 1.
+    var number: Int
+    var kind: Kind
+    var seat: Int
+    var guest: String
+}
+
+enum SeatError: Error, Codable {
+    case noSuchSeat
+    case taken
+    /// The guest has no reservation for the seat, or its time is over.
+    case notReserved
+}

@@ -1,0 +1,34 @@
+// A service of three processes that sells seats. The guide "Embedding" explains it.
+//
+// The lines that are here only because the service is a cluster end in the comment "cluster".
+
+import ArgumentParser
+import Hummingbird
+import Logging
+import RaftService
+
+@main struct Seats: AsyncParsableCommand {
+    @Argument(help: "The number of this process: 1, 2 or 3.") var node: UInt64  // cluster
+    @Option(help: "The port for HTTP.") var port = 8080
+    @Option(help: "The folder for the data and the sockets of all three processes.") var folder = "seats"
+    @Option(help: "The time for which a seat is reserved, in milliseconds.") var hold: UInt32 = 30_000
+
+    func run() async throws {
+        let logger = Logger(label: "seats")
+        func address(_ node: UInt64) -> String { "unix:\(folder)/\(node).sock" }  // cluster
+        let raft = try await Raft.start(  // cluster
+            Hall(), as: NodeID(node), cluster: "seats",  // cluster
+            storage: .lmdb(at: "\(folder)/\(node)"), transport: .unix(listeningOn: address(node)))  // cluster
+        let members: [NodeID: String] = [1: address(1), 2: address(2), 3: address(3)]  // cluster
+
+        let router = Router()
+        SeatsController(hall: raft, hold: .milliseconds(hold)).addRoutes(to: router)
+        let reporter = Reporter(hall: raft) { logger.notice("\($0)") }
+
+        var app = Application(router: router, configuration: .init(address: .hostname(port: port)), logger: logger)
+        app.addServices(  // cluster
+            RaftService(raft, bootstrap: members, admin: "unix:\(folder)/\(node).admin.sock"),  // cluster
+            raft.whileLeading { term in try await reporter.run(in: term) })  // cluster
+        try await app.runService()
+    }
+}
