@@ -47,7 +47,7 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
-	large raft-check release-check check-static check-traits check-metrics test-system trace-levels trace-cost budget core \
+	large raft-check release-check check-static check-traits check-metrics check-servers test-system trace-levels trace-cost budget core \
 	bench lint docs release static install deb deps
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost.
@@ -151,7 +151,7 @@ raft-check: switches
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
-release-check: sanitize-address check-static deb test-system docs check-traits check-metrics
+release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers
 
 # Checks that the programs to install have TLS, need no Swift toolchain, and work.
 check-static: static
@@ -171,6 +171,12 @@ check-traits: trace-levels
 # Checks the metrics of a real cluster with promtool.
 check-metrics: static
 	@scripts/check-metrics.sh .build/static/release
+
+# Builds and tests the examples that need a web framework. Then kills the leaders of three real processes under as
+# much load as a debug build bears.
+check-servers: deps
+	@$(SWIFT) test $(QUICK) --package-path Examples/Servers
+	@scripts/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
 test-system:
