@@ -1,6 +1,6 @@
 #!/bin/bash
-# Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; and builds the
-# service of the guide "Embedding" with the manifest of that page. All share what is built of this package.
+# Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; and loads the
+# manifest of the guide "Three hosts". All share what is built of this package.
 #
 # usage: scripts/check-templates.sh RAFTD --scratch-path DIRECTORY [OPTION…]    options of `swift build`; an absolute path
 set -euo pipefail
@@ -20,13 +20,11 @@ for kind in machine storage sink gateway; do
     "$program" check --config "my-$kind/node.yaml"
 done
 
-echo "-- the guide Embedding"
-rm -rf http-service
-mkdir -p http-service/Sources
-cp -r "$package/Tests/HTTPService" http-service/Sources
-# The manifest is the first Swift block of the page. It must depend on this folder instead of a release.
+echo "-- the guide Three hosts"
+rm -rf counter
+mkdir counter
+# The manifest is the first Swift block of the page.
 awk '/^```$/ { if (inside) exit } inside { print } /^```swift$/ { inside = 1 }' \
-    "$package/Sources/RaftCore/Documentation.docc/Embedding.md" |
-    sed -e "s|url: \"[^\"]*/swift-raft\", from: [^)]*|path: \"$package\"|" \
-        -e "s|package: \"swift-raft\"|package: \"$(basename "$package" | tr '[:upper:]' '[:lower:]')\"|" >http-service/Package.swift
-swift build --package-path http-service "$@"
+    "$package/Sources/RaftCore/Documentation.docc/ThreeHosts.md" >counter/Package.swift
+# Building it would compile BoringSSL.
+swift package --package-path counter dump-package >/dev/null

@@ -38,16 +38,34 @@ struct GuideTests {
         }
     }
 
+    /// The files of the example Seats. `make check-servers` builds them.
+    private func seats() throws -> [Article] {
+        try ["Hall", "Reporter", "Seats", "SeatsController"].map { try Article("Examples/Servers/Seats/\($0).swift") }
+    }
+
     @Test("Embedding shows the code of the examples")
     func embedding() throws {
-        var sources = try ["Examples/Counter/Counter", "Tests/HTTPService/CounterAPI", "Tests/HTTPService/HTTPService"]
-            .map { try Article("\($0).swift") }
-        // `scripts/check-templates.sh` builds the service with this manifest.
-        let guide = try Article("Sources/RaftCore/Documentation.docc/Embedding.md")
-        let manifest = try #require(guide.examples.first)
+        let others = try ["Counter/Counter", "Servers/Package", "Servers/SeatsTests/SeatsTests"].map {
+            try Article("Examples/\($0).swift")
+        }
+        try check("RaftCore/Documentation.docc/Embedding", has: 11, from: try seats() + others)
+    }
+
+    @Test("Seats has at most 15 lines about the cluster, and imports one module of this package")
+    func linesOfSeats() throws {
+        let lines = try seats().flatMap { $0.text.split(separator: "\n") }
+        #expect((1...15).contains(lines.count { $0.hasSuffix("  // cluster") }))
+        #expect(Set(lines.filter { $0.hasPrefix("import Raft") }) == ["import RaftService"])
+    }
+
+    @Test("Three hosts and the guide to the client show the code of tests")
+    func hostsAndClients() throws {
+        // `scripts/check-templates.sh` checks the manifest.
+        let manifest = try #require(try Article("Sources/RaftCore/Documentation.docc/ThreeHosts.md").examples.first)
         #expect(manifest.hasPrefix("// swift-tools-version"))
-        sources.append(Article(text: manifest))
-        try check("RaftCore/Documentation.docc/Embedding", has: 6, from: sources)
+        let sources = try ["ThreeHosts", "ClientGuideTests"].map { try Article("Tests/ExamplesTests/\($0).swift") }
+        try check("RaftCore/Documentation.docc/ThreeHosts", has: 2, from: sources + [Article(text: manifest)])
+        try check("RaftClient/Documentation.docc/UsingAClient", has: 3, from: sources)
     }
 
     @Test("A daemon of your own shows the code of the examples and of this test")
