@@ -119,12 +119,6 @@ let development: [Target] = [
     example("CounterExample", ["RaftCore", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Counter"),
     example("CounterDaemon", ["RaftDaemon"], in: "Examples/CounterDaemon"),
     example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
-    example(
-        "HTTPService",
-        core + [
-            "RaftMetricsExport", "RaftStorageLMDB", "RaftTransportUnix", nioCore, nioPosix, nioHTTP1, lifecycle,
-            logging,
-        ], in: "Tests/HTTPService"),
     exampleModule(
         "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
     exampleModule(
@@ -133,6 +127,10 @@ let development: [Target] = [
     // Tests. They also import what their dependencies import.
     module("TestHelpers", [nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
     example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
+    example(
+        "HTTPService",
+        ["RaftCore", "RaftService", "RaftMetricsExport", nioCore, nioPosix, nioHTTP1, lifecycle, logging],
+        in: "Tests/HTTPService"),
     tests("RaftMembershipTests", ["RaftMembership"]),
     tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
     tests("RaftCoreTests", ["RaftCore", "RaftMemory", "RaftTracingSpans", "TestHelpers"]),

@@ -1,22 +1,10 @@
-// A service of three processes that keep a counter. Each of them answers every HTTP request. The guide "Embedding"
-// explains it. The folder `counter` has the data of the nodes, and the Unix sockets over which they talk.
-//
-//     swift build --product HTTPService
-//     for node in 1 2 3; do .build/debug/HTTPService $node 808$node & done
-//
-//     curl -d 5 http://127.0.0.1:8081/counter    # prints 5
-//     curl http://127.0.0.1:8082/counter         # prints 5
-//     kill %1                                    # ends node 1; the others continue
+// A service of three processes that keep a counter, for tests of an embedded node. Each process answers every HTTP
+// request. The folder `counter` has the data of the nodes, and the Unix sockets over which they talk.
 
 import Glibc
 import Logging
-import RaftCore
-import RaftMembership
 import RaftMetricsExport
-import RaftStorageLMDB
-import RaftTracing
-import RaftTransportUnix
-import ServiceLifecycle
+import RaftService
 
 @main struct HTTPService {
     static func main() async {
@@ -42,10 +30,10 @@ import ServiceLifecycle
             Counter(), as: id, cluster: "counter",
             storage: .lmdb(at: "\(folder)/\(id)"), transport: .unix(listeningOn: address(id)),
             tracer: RaftTracer(sink: StandardErrorSink(), level: .info))
-        // A node that lost its data cannot form a cluster: the log says so, and the node keeps running, so that its
-        // cluster adds it again.
-        _ = try? await raft.bootstrap([1: address(1), 2: address(2), 3: address(3)])
-        return [NodeService(raft: raft), HTTPServer(port: port) { await answer($0, with: raft) }]
+        return [
+            RaftService(raft, bootstrap: [1: address(1), 2: address(2), 3: address(3)]),
+            HTTPServer(port: port) { await answer($0, with: raft) },
+        ]
     }
 
     /// Answers `GET /metrics`, and the requests of clients.
@@ -54,24 +42,5 @@ import ServiceLifecycle
             return Response(status: .ok, text: PrometheusText.render(await raft.metrics()))
         }
         return await CounterAPI(counter: raft).answer(request)
-    }
-}
-
-/// Runs a node until the process is to stop. Throws if the node stops itself, for example because its disk failed.
-struct NodeService: Service {
-    let raft: Raft<Counter>
-
-    func run() async throws {
-        let failure = await withTaskCancellationOrGracefulShutdownHandler {
-            await raft.waitUntilStopped()
-        } onCancelOrGracefulShutdown: {
-            Task {
-                // If this node leads, another one takes over, so that clients need not wait for an election.
-                raft.announceShutdown()
-                _ = try? await raft.transferLeadership()
-                await raft.shutdown()
-            }
-        }
-        if let failure { throw failure }
     }
 }
