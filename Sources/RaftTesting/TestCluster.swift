@@ -146,8 +146,15 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
 
     /// Moves the log's time forward. Each timer that becomes due is applied at its deadline, unless ``failure`` is set.
     public func advance(by duration: Duration) {
-        state.withLock { $0.runTimers(until: $0.time + max(duration, .zero)) }
+        let time = state.withLock { state in
+            state.runTimers(until: state.time + max(duration, .zero))
+            return state.time
+        }
+        clock.advance(to: time)
     }
+
+    /// The log's time as a clock, for code under test that sleeps or measures time.
+    public let clock = TestClock()
 
     deinit {
         state.withLock { state in
