@@ -76,7 +76,7 @@ let sources: [Target] = [
             nioHTTP1, metrics, arguments, lifecycle, signals, logging, yams,
         ]),
     program("raftd", ["RaftDaemon", "RaftKeyValue"]),
-    program("raftctl", core + ["RaftClient", "RaftKeyValue", "RaftTracingSpans", arguments]),
+    program("raftctl", core + ["RaftClient", "RaftKeyValue", "RaftPlatform", "RaftTracingSpans", arguments]),
 
     // Threads, clocks and random numbers.
     module("RaftPlatform"),

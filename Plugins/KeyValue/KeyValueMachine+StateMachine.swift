@@ -41,7 +41,8 @@ extension KeyValueMachine: StateMachine {
     /// backup differ. The history is compacted there. So clients drop their caches, and tokens of locks do not repeat.
     /// Leases get their whole time to live at the next entry.
     public mutating func beginNewCluster(at wallClock: Duration) {
-        restart(atLeast: wallClock.clampedNanoseconds / 1000)
+        restoration = KeyValueRestoration()
+        restart(at: wallClock)
     }
 
     /// Returns a view of the keys, the history and the leases. It costs a few references.

@@ -9,6 +9,8 @@ public struct KeyValueMachine: Sendable {
     var restoration = KeyValueRestoration()
     /// Whether all leases get their whole time to live at the next entry.
     var renewsLeases = false
+    /// The wall clock at the last restore or recovery, in microseconds; 0 if there was none.
+    var restartedAt: Int64 = 0
     /// The log's time of the entry that is applied, in nanoseconds.
     var now: Int64 = 0
 
@@ -148,9 +150,9 @@ public struct KeyValueMachine: Sendable {
         case .beginRestore(let id): return restoration.begin(id)
         case .restore(let id, let chunk, let items, let leases):
             return try restoration.add(items, leases: leases, chunk: chunk, of: id, sizeLimit: sizeLimit)
-        case .endRestore(let id, let chunks, let keys, let lowest):
+        case .endRestore(let id, let chunks, let keys, let lowest, let wallClock):
             let (output, restored) = restoration.end(id, chunks: chunks, keys: keys, before: count)
-            if let restored { replaceState(with: restored, atLeast: lowest) }
+            if let restored { replaceState(with: restored, at: wallClock, atLeast: lowest) }
             return output
         case .abandonRestore(let id): guard restoration.abandon(id) else { return .noRestoration }
         }
@@ -179,7 +181,13 @@ public struct KeyValueMachine: Sendable {
     // MARK: Restoring
 
     /// Makes this state the start of a new history, at least at the revision `lowest`.
-    mutating func restart(atLeast lowest: Revision) {
+    mutating func restart(at wallClock: Duration = .zero, atLeast lowest: Revision = 0) {
+        let clock = max(0, wallClock.clampedNanoseconds / 1000)
+        // Soon after a restore, the step leads beyond the clock, and alone would give two restores of one backup the
+        // same revision. So the time since then counts too; only by half, so that the clock catches up.
+        let elapsed = restartedAt > 0 ? max(0, clock - restartedAt) : 0
+        let lowest = max(lowest, clock, revision + Self.restoreStep + elapsed / 2)
+        restartedAt = clock
         state.keys.jump(to: max(revision + Self.restoreStep, min(lowest, KeySpace.highestRevision)))
         // The lost history may have chosen numbers for leases whose holders still renew them.
         state.leases.chosen = max(state.leases.chosen &+ Self.restoreStep, revision)
@@ -187,12 +195,12 @@ public struct KeyValueMachine: Sendable {
         renewsLeases = state.leases.count > 0
     }
 
-    private mutating func replaceState(with restored: StoreState, atLeast lowest: Revision) {
+    private mutating func replaceState(with restored: StoreState, at wallClock: Duration, atLeast lowest: Revision) {
         let (revision, chosen) = (revision, state.leases.chosen)
         state = restored
         state.keys.jump(to: revision)
         state.leases.chosen = chosen
-        restart(atLeast: lowest)
+        restart(at: wallClock, atLeast: lowest)
         renewLeases()
     }
 

@@ -12,9 +12,10 @@ import RaftCore
 /// | part | |
 /// |---|---|
 /// | version | 1 byte: `03` |
-/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 leases are to be renewed, 8 a sweep is due |
+/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 leases are to be renewed, 8 a sweep is due, 16 restarted |
 /// | limits | size, age of the history, size of the history |
 /// | sweep | its time, if one is due |
+/// | restart | the wall clock of the last restore or recovery in microseconds, if there was one |
 /// | periods | their number; for each its first revision and its end |
 /// | state | see below |
 /// | running restore | its number, the next chunk (4 bytes), and a state |
@@ -37,6 +38,7 @@ struct KeyValueSnapshot: SnapshotView {
         static var endedRestore: Flags { Flags(rawValue: 2) }
         static var renewsLeases: Flags { Flags(rawValue: 4) }
         static var sweep: Flags { Flags(rawValue: 8) }
+        static var restarted: Flags { Flags(rawValue: 16) }
     }
 
     let machine: KeyValueMachine
@@ -51,11 +53,13 @@ struct KeyValueSnapshot: SnapshotView {
         if restoration.pending != nil { flags.insert(.pendingRestore) }
         if restoration.ended != nil { flags.insert(.endedRestore) }
         if retention.sweepAt != nil { flags.insert(.sweep) }
+        if machine.restartedAt > 0 { flags.insert(.restarted) }
         var head = KeyValueWriter(capacity: 512)
         head.write(Self.version)
         head.write(flags.rawValue)
         head.write(retention.limits)
         if let time = retention.sweepAt { head.write(time) }
+        if machine.restartedAt > 0 { head.write(machine.restartedAt) }
         head.write(Int64(retention.periods.count))
         for number in retention.periods.flatMap({ [$0.first, $0.end] }) { head.write(number) }
         try sink.write(head.bytes)
@@ -119,13 +123,17 @@ struct KeyValueSnapshot: SnapshotView {
                 "the snapshot has format version \(version), but this release reads only \(Self.version)")
         }
         let flags = Flags(rawValue: try source.read())
-        try require(flags.rawValue < 16, "unknown flags")
+        try require(flags.rawValue < 32, "unknown flags")
         var machine = KeyValueMachine()
         machine.renewsLeases = flags.contains(.renewsLeases)
         let limits = KeyValueLimits(
             sizeBytes: try source.read(), historyAge: .nanoseconds(try source.read(Int64.self)),
             historyBytes: try source.read())
         let sweepAt: Int64? = flags.contains(.sweep) ? try source.read() : nil
+        if flags.contains(.restarted) {
+            machine.restartedAt = try source.read()
+            try require(machine.restartedAt > 0, "a restore before 1970")
+        }
         let count: Int = try source.read()
         try require(
             (0...(limits.historyAge > .zero ? Retention.maximumPeriods : 0)).contains(count), "too many periods")

@@ -42,12 +42,13 @@ extension KeyValueCommand {
             writer.write(id)
             writer.write(chunk)
             try writer.writeRestored(items, leases)
-        case .endRestore(let id, let chunks, let keys, let revision):
+        case .endRestore(let id, let chunks, let keys, let revision, let wallClock):
             writer = KeyValueFormat.writer(kind: 12)
             writer.write(id)
             writer.write(chunks)
             writer.write(keys)
             writer.write(revision)
+            writer.write(wallClock)
         case .abandonRestore(let id):
             writer = KeyValueFormat.writer(kind: 13)
             writer.write(id)
@@ -80,7 +81,8 @@ extension KeyValueCommand {
                     })
             case 12:
                 return .endRestore(
-                    try reader.read(), chunks: try reader.read(), keys: try reader.read(), revision: try reader.read())
+                    try reader.read(), chunks: try reader.read(), keys: try reader.read(), revision: try reader.read(),
+                    wallClock: try reader.readTime())
             case 13: return .abandonRestore(try reader.read())
             default: throw .unknownKind(kind)
             }

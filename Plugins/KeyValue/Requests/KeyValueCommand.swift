@@ -29,9 +29,9 @@ public enum KeyValueCommand: Hashable, Sendable {
     case restore(UInt64, chunk: UInt32, items: [KeyValueItem], leases: [KeyValueLease] = [])
     /// Replaces the keys and leases with the restored ones if the numbers of chunks and keys are right.
     ///
-    /// The store then begins a new history as in ``KeyValueMachine/beginNewCluster(at:)``. `revision` is the wall
-    /// clock in microseconds.
-    case endRestore(UInt64, chunks: UInt32, keys: UInt64, revision: Revision = 0)
+    /// The store then begins a new history as in ``KeyValueMachine/beginNewCluster(at:)``, at `revision` or
+    /// higher. Pass the revision that the backup's own state has after that call.
+    case endRestore(UInt64, chunks: UInt32, keys: UInt64, revision: Revision = 0, wallClock: Duration = .zero)
     /// Discards the keys that a restore has gathered.
     case abandonRestore(UInt64)
 

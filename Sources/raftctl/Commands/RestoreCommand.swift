@@ -1,9 +1,9 @@
 import ArgumentParser
-import Glibc
 import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership
+import RaftPlatform
 
 /// The command `raftctl restore`.
 struct RestoreCommand: AsyncParsableCommand {
@@ -14,7 +14,8 @@ struct RestoreCommand: AsyncParsableCommand {
         discussion: """
             All current keys are lost, and also all writes during the restore. So make a backup first. The nodes first \
             collect the whole backup, and then replace the state in one step. If the command fails before, nothing is \
-            changed. Clients stay connected.
+            changed. Clients stay connected. The revision jumps, so watches end as compacted, and tokens of locks do \
+            not repeat. The leases of the backup begin anew, and all others end. The limits of the store stay.
 
             A backup of another cluster is refused if there are keys, unless you use --accept foreign. This command \
             works only with the key-value state machine. For other state machines, or if there is no running cluster, \
@@ -138,7 +139,7 @@ private struct RunningRestore {
             // Without the final command, the chunks have no effect, whatever their outcome.
             throw Self.withoutEffect(error.status == .unknown ? .unreachable : error.status, error.message)
         }
-        let (output, index) = try await end(UInt64(backup.count), after: backup.revision)
+        let (output, index) = try await end(backup)
         guard case .restored(let before, _) = output else {
             await abandon()
             throw Self.withoutEffect(.refused, Self.why(output))
@@ -146,11 +147,15 @@ private struct RunningRestore {
         return (before, index)
     }
 
-    private func end(_ keys: UInt64, after revision: Revision) async throws(Failure) -> (KeyValueOutput, LogIndex?) {
+    private func end(_ backup: KeyValueMachine) async throws(Failure) -> (KeyValueOutput, LogIndex?) {
+        let wallClock = Duration.nanoseconds(WallClock.nanoseconds())
         // The backup may come from a cluster that was further than this one.
-        let lowest = max(revision + 1_000_000_000, Revision(time(nil)) * 1_000_000)
+        var backup = backup
+        backup.beginNewCluster(at: wallClock)
         do {
-            return try await apply(.endRestore(id, chunks: chunks, keys: keys, revision: lowest))
+            return try await apply(
+                .endRestore(
+                    id, chunks: chunks, keys: UInt64(backup.count), revision: backup.revision, wallClock: wallClock))
         } catch {
             throw error.status == .unknown ? error : Self.withoutEffect(error.status, error.message)
         }
@@ -162,37 +167,42 @@ private struct RunningRestore {
 
     private mutating func gather(_ backup: KeyValueMachine) async throws(Failure) {
         try await send(.beginRestore(id), expecting: 0)
-        let leases = backup.leases
-        for start in stride(from: 0, to: leases.count, by: RestoreCommand.chunkEntries) {
-            let part = Array(leases[start...].prefix(RestoreCommand.chunkEntries))
-            try await send(.restore(id, chunk: chunks, items: [], leases: part), expecting: chunks + 1)
-            chunks += 1
+        try await send(all: backup.leases, size: { _ in 32 }) { [id] in .restore(id, chunk: $0, items: [], leases: $1) }
+        try await send(all: backup.items, size: { 40 + $0.key.count + $0.value.count }) { [id] in
+            .restore(id, chunk: $0, items: $1)
         }
-        var batch: [KeyValueItem] = []
-        var size = 0
-        for entry in backup.items {
-            let more = entry.key.count + entry.value.count
-            if !batch.isEmpty, size + more > chunkBytes || batch.count >= RestoreCommand.chunkEntries {
-                try await send(batch[...])
-                (batch, size) = ([], 0)
+    }
+
+    /// Returns the command for the chunk with this number.
+    private typealias Chunk<Entry> = (UInt32, [Entry]) -> KeyValueCommand
+
+    private mutating func send<Entry>(
+        all entries: some Sequence<Entry>, size: (Entry) -> Int, as chunk: Chunk<Entry>
+    ) async throws(Failure) {
+        var batch: [Entry] = []
+        var bytes = 0
+        for entry in entries {
+            if !batch.isEmpty, bytes + size(entry) > chunkBytes || batch.count >= RestoreCommand.chunkEntries {
+                try await send(batch[...], as: chunk)
+                (batch, bytes) = ([], 0)
             }
             batch.append(entry)
-            size += more
+            bytes += size(entry)
         }
-        if !batch.isEmpty { try await send(batch[...]) }
+        if !batch.isEmpty { try await send(batch[...], as: chunk) }
     }
 
     /// Sends the next chunk. Splits it in half if the cluster refuses a command of this size.
-    private mutating func send(_ batch: ArraySlice<KeyValueItem>) async throws(Failure) {
+    private mutating func send<Entry>(_ batch: ArraySlice<Entry>, as chunk: Chunk<Entry>) async throws(Failure) {
         do {
-            try await send(.restore(id, chunk: chunks, items: Array(batch)), expecting: chunks + 1)
+            try await send(chunk(chunks, Array(batch)), expecting: chunks + 1)
             chunks += 1
         } catch {
             guard error.code == .tooLarge, batch.count > 1 else { throw error }
             chunkBytes = max(1, chunkBytes / 2)
             let middle = batch.startIndex + batch.count / 2
-            try await send(batch[..<middle])
-            try await send(batch[middle...])
+            try await send(batch[..<middle], as: chunk)
+            try await send(batch[middle...], as: chunk)
         }
     }
 
