@@ -2,8 +2,7 @@ package import RaftMembership
 import Synchronization
 
 /// Turns the data of one stopped node into a new cluster with this node as its only member (rule Q1). Use it when a
-/// quorum is lost for good, or to restore a backup. `raftd recover` and `raftd restore` do this for daemons; this type
-/// is for daemons with their own state machines.
+/// quorum is lost for good, or to restore a backup. `RaftRecovery` is its public interface.
 ///
 /// The new cluster has a new identity and the node a new incarnation, so that members of the old cluster do not talk to
 /// it. The new log begins with a snapshot. It contains old entries only if a durable state machine has not applied them

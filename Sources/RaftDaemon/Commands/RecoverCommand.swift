@@ -70,14 +70,15 @@ struct RecoverCommand: DaemonCommand {
 
 /// A risk that `--accept` names.
 struct RiskArgument: ExpressibleByArgument {
+    private static let all: [RecoveryRisk] = [.amnesia, .older, .damage]
     let risk: RecoveryRisk
 
     init?(argument: String) {
-        guard let risk = RecoveryRisk(rawValue: argument) else { return nil }
+        guard let risk = Self.all.first(where: { $0.description == argument }) else { return nil }
         self.risk = risk
     }
 
-    static var allValueStrings: [String] { RecoveryRisk.allCases.map(\.rawValue) }
+    static var allValueStrings: [String] { all.map(\.description) }
 }
 
 /// A member and, if it is known, its data directory: `2` or `2=/var/lib/raftd/2`.

@@ -1,8 +1,5 @@
 import FoundationEssentials
-import Glibc
-import RaftClient
 import RaftCore
-import RaftFiles
 import RaftMembership
 
 /// The result of `raftd restore`, which makes a backup the first state of a new cluster. The properties have the names
@@ -47,7 +44,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     }
 }
 
-/// Makes a backup the first state of a new cluster (rule Q1). This is the work of `raftd restore`.
+/// The work of `raftd restore`: a `RaftRecovery` from the settings of a daemon, with a report.
 package enum BackupRestoration {
     /// Restores a backup into the empty data directory that the node's settings name.
     /// - Parameters:
@@ -71,18 +68,11 @@ package enum BackupRestoration {
                 "the settings have no address at which other members reach this node: set transport.advertise, or "
                     + "use --address")
         }
-        let context = ModuleContext(configuration: configuration)
-        let machine = try registry.machine(configuration.machineModule).make(context)
-        let source = try Source(snapshotFile: backup, for: machine) ?? Source(backup: backup, for: configuration)
-        let storage = DaemonNode.marked(
-            try registry.storage(configuration.storageModule).make(context), configuration)
-        let opened = try ClusterRecovery(of: storage, node: configuration.id, cluster: configuration.cluster)
-        defer { opened.close() }
-        if let amnesia = opened.amnesia, !risks.contains(.amnesia) {
-            throw StorageError(
-                .amnesiac, "\(amnesia.message); to discard that data, repeat this with --accept amnesia")
-        }
-        let snapshot = try opened.restore(source.snapshot, from: source.body, into: machine, as: .random(addresses))
+        var recovery = try RaftRecovery(configuration, registry)
+        recovery.addresses = addresses
+        recovery.acceptedRisks = risks
+        let source = try recovery.source(at: backup)
+        let snapshot = try recovery.restore(source)
         let digits = String(source.snapshot.checksum, radix: 16)
         return RestoreReport(
             directory: directory, bytes: source.fileBytes, index: source.snapshot.last.index.rawValue,
@@ -91,54 +81,5 @@ package enum BackupRestoration {
             backupCluster: source.cluster, newCluster: "\(snapshot.cluster)",
             newMember: "\(snapshot.configuration.membership.members[0].member)",
             begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
-    }
-}
-
-/// A verified file with the state for a new cluster.
-private struct Source {
-    let snapshot: Snapshot
-    let body: any SnapshotReader
-    let fileBytes: UInt64
-    let cluster: String
-
-    init(backup path: String, for configuration: NodeConfiguration) throws {
-        let file = try BackupFileReader(path)
-        try file.verify()
-        let header = file.header
-        guard header.machine.isEmpty || header.machine == configuration.machineModule else {
-            throw DaemonError(
-                .failed,
-                "\(path) is a backup of state machine \(header.machine), but machine.module is "
-                    + configuration.machineModule)
-        }
-        snapshot = header.snapshot
-        body = file
-        fileBytes = file.fileBytes
-        cluster = "\(header.snapshot.cluster)"
-    }
-
-    /// Opens a snapshot file of a node whose log is lost. The name of the file has its position and checksum.
-    /// Returns nil for a file with another name.
-    init?(snapshotFile path: String, for machine: AnyStateMachine) throws {
-        guard let name = path.split(separator: "/").last, let file = SnapshotFile(named: String(name)),
-            case .finished(let id) = file.kind
-        else { return nil }
-        // Only the log knows which version the cluster used (rule C10).
-        guard machine.release.version == 1 else {
-            throw DaemonError(
-                .failed, "\(path) does not say which version of the state machine wrote it: restore a backup instead")
-        }
-        guard id.size > 0 else {
-            throw DaemonError(.failed, "\(path) is the snapshot of a witness, and has no state: use another node's")
-        }
-        var configuration = LoggedMembership.none
-        configuration.membership.versions = machine.release.versions
-        snapshot = Snapshot(
-            last: id.last, cluster: ClusterID(high: 0, low: 0), configuration: configuration, size: id.size,
-            checksum: id.checksum)
-        body = try SnapshotFileReader(Descriptor(opening: path, O_RDONLY), size: id.size)
-        fileBytes = id.size
-        cluster = "unknown"
-        try snapshot.verify(body)
     }
 }

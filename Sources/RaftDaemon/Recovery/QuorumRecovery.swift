@@ -1,8 +1,8 @@
 import RaftCore
 package import RaftMembership
 
-/// Recovers from the permanent loss of a quorum: makes the data directory of one survivor the beginning of a new
-/// cluster (rule Q1). This is the work of `raftd recover`.
+/// The work of `raftd recover`: a `RaftRecovery` from the settings of a daemon. It also inspects the files, compares
+/// the logs of survivors, and reports what may be lost.
 ///
 /// The directory is locked from `init` to `close`. Nothing is changed before `carryOut`.
 package final class QuorumRecovery {
@@ -30,8 +30,7 @@ package final class QuorumRecovery {
     /// The findings, and after `carryOut` also the changes.
     package private(set) var report: RecoveryReport
     private let opened: ClusterRecovery
-    private let machine: AnyStateMachine
-    private let addresses: [String]
+    private var recovery: RaftRecovery
 
     /// Opens and verifies the directory that the node's settings name, and reads those of other survivors.
     /// - Parameters:
@@ -53,12 +52,9 @@ package final class QuorumRecovery {
         if let address { try Self.check(address) }
         // This finds damage without changing anything.
         let inspection = try module.inspection(of: configuration)
-        let context = ModuleContext(configuration: configuration)
-        machine = try registry.machine(configuration.machineModule).make(context)
-        addresses = address.map { [$0] } ?? []
-        opened = try ClusterRecovery(
-            of: DaemonNode.marked(try module.make(context), configuration), node: configuration.id,
-            cluster: configuration.cluster)
+        recovery = try RaftRecovery(configuration, registry)
+        recovery.addresses = address.map { [$0] } ?? []
+        opened = try recovery.open()
         do {
             report = try Self.report(
                 on: opened, in: directory, configuration: configuration, survivors: survivors, module: module)
@@ -95,17 +91,11 @@ package final class QuorumRecovery {
     /// Checks the new address of this node.
     /// - Throws: `DaemonError` if `address` is not valid, or if other nodes cannot connect to it.
     static func check(_ address: String) throws {
-        let isWildcard: Bool
-        do throws(TransportError) {
-            isWildcard = try RaftAddress(address).isWildcard
+        do {
+            _ = try RaftAddress(address)
+            try RaftRecovery.check(address)
         } catch {
-            throw DaemonError(.usage, error.message)
-        }
-        if isWildcard {
-            throw DaemonError(
-                .usage,
-                "\(address) is a wildcard address, and no program can connect to it: use the host's own "
-                    + "address or name")
+            throw DaemonError(.usage, "\(error)")
         }
     }
 
@@ -125,11 +115,8 @@ package final class QuorumRecovery {
             throw DaemonError(
                 .usage, "nothing was changed: --confirm names \(cluster), but this is cluster \(report.cluster)")
         }
-        // Lost commits are enough to make the data older than the mark. The operator accepts that loss once.
-        if let amnesia = opened.amnesia, opened.found.lostCommits == nil, !risks.contains(.amnesia) {
-            throw StorageError(
-                .amnesiac, "\(amnesia.message); if there is no better copy, repeat this with --accept amnesia")
-        }
+        recovery.acceptedRisks = risks
+        try recovery.checkMark(of: opened)
         if let damage = report.damage.first, !risks.contains(.damage) {
             throw StorageError(
                 .damaged,
@@ -143,8 +130,7 @@ package final class QuorumRecovery {
                 "node \(newer.id) has a newer log: recover \(newer.directory ?? "its directory") instead, or repeat "
                     + "this with --accept older")
         }
-        let snapshot = try opened.recover(
-            machine, as: .random(addresses), acceptingDamage: risks.contains(.damage))
+        let snapshot = try recovery.recover(opened)
         report.isDone = true
         report.newCluster = "\(snapshot.cluster)"
         report.newMember = "\(snapshot.configuration.membership.members[0].member)"

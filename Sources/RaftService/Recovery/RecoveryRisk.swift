@@ -1,0 +1,12 @@
+/// A risk that an operator can accept for a ``RaftRecovery``, after reading what may be lost.
+public struct RecoveryRisk: Hashable, Sendable, CustomStringConvertible {
+    /// The name of the risk, in one word.
+    public let description: String
+
+    package init(_ name: String) { description = name }
+
+    /// The data is not what the node last wrote, according to its mark (rule M10).
+    public static let amnesia = RecoveryRisk("amnesia")
+    /// Entries, the write-ahead log or the snapshot are damaged. Everything after a gap in the log is lost.
+    public static let damage = RecoveryRisk("damage")
+}

@@ -1,0 +1,51 @@
+import Glibc
+import RaftClient
+import RaftFiles
+
+/// A verified file with the state for a new cluster.
+package struct RestoreSource {
+    package let snapshot: Snapshot
+    let body: any SnapshotReader
+    package let fileBytes: UInt64
+    /// The identity of the cluster that the state is from, or `unknown`.
+    package let cluster: String
+
+    init(backup path: String, of machine: String) throws {
+        let file = try BackupFileReader(path)
+        try file.verify()
+        let header = file.header
+        guard header.machine.isEmpty || header.machine == machine else {
+            throw StorageError(
+                .foreign, "\(path) is a backup of state machine \(header.machine), but this node runs \(machine)")
+        }
+        snapshot = header.snapshot
+        body = file
+        fileBytes = file.fileBytes
+        cluster = "\(header.snapshot.cluster)"
+    }
+
+    /// Opens a snapshot file of a node whose log is lost. The name of the file has its position and checksum.
+    /// Returns nil for a file with another name.
+    init?(snapshotFile path: String, for release: MachineRelease) throws {
+        guard let name = path.split(separator: "/").last, let file = SnapshotFile(named: String(name)),
+            case .finished(let id) = file.kind
+        else { return nil }
+        // Only the log knows which version the cluster used (rule C10).
+        guard release.version == 1 else {
+            throw StorageError(
+                .misuse, "\(path) does not say which version of the state machine wrote it: restore a backup instead")
+        }
+        guard id.size > 0 else {
+            throw StorageError(.misuse, "\(path) is the snapshot of a witness, and has no state: use another node's")
+        }
+        var configuration = LoggedMembership.none
+        configuration.membership.versions = release.versions
+        snapshot = Snapshot(
+            last: id.last, cluster: ClusterID(high: 0, low: 0), configuration: configuration, size: id.size,
+            checksum: id.checksum)
+        body = try SnapshotFileReader(Descriptor(opening: path, O_RDONLY), size: id.size)
+        fileBytes = id.size
+        cluster = "unknown"
+        try snapshot.verify(body)
+    }
+}
