@@ -66,7 +66,7 @@ let sources: [Target] = [
         "RaftService",
         core + sockets + [
             "RaftMetricsExport", "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
-            metrics, lifecycle, logging,
+            metrics, lifecycle, signals, logging,
         ]),
     module(
         "RaftDaemon",
@@ -143,6 +143,7 @@ let development: [Target] = [
     tests("RaftTLSTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftTracingTests", ["RaftTracingJournald", "RaftTracingSpans", "TestHelpers"]),
     tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
+    tests("RaftServiceTests", ["RaftService", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", metricsTestKit]),
     tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "TestHelpers", metricsTestKit]),
     tests("RaftPlatformTests", ["RaftPlatform"]),
     tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),

@@ -1,5 +1,5 @@
 // A daemon needs `StateMachine` and `Service` too.
-@_exported public import RaftService
+@_documentation(visibility: internal) @_exported public import RaftService
 
 /// A program that runs one node of a cluster, made of modules.
 ///

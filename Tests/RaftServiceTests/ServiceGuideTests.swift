@@ -1,0 +1,49 @@
+import RaftService
+import TestHelpers
+import Testing
+
+// The examples of the guide. They need no import but that of RaftService.
+
+private func serve(_ id: NodeID, of members: [NodeID: String], at address: String, application: any Service)
+    async throws
+{
+    let raft = try await Raft.start(
+        Tally(), as: id, storage: .lmdb(at: "data"), transport: .unix(listeningOn: address))
+    let services: [any Service] = [RaftService(raft, bootstrap: members, admin: "unix:admin.sock"), application]
+    try await ServiceGroup(services: services, gracefulShutdownSignals: [.sigterm, .sigint]).run()
+}
+
+private func sendReport(fencedBy term: Term) async throws {}
+
+private func makeReports(_ raft: Raft<Tally>) -> any Service {
+    let reports = raft.whileLeading { term in
+        while true {
+            try await sendReport(fencedBy: term)
+            _ = try await raft.propose(1, ifTermIs: term)
+            try await Task.sleep(for: .seconds(60))
+        }
+    }
+    return reports
+}
+
+private func recover(_ id: NodeID, identity: String?) throws {
+    let recovery = RaftRecovery(Tally(), as: id, storage: .lmdb(at: "data"))
+    try recovery.recover(confirming: identity)
+}
+
+private func restore(_ id: NodeID, at address: String) throws {
+    var recovery = RaftRecovery(Tally(), as: id, storage: .lmdb(at: "data"))
+    recovery.addresses = [address]
+    try recovery.restore(from: "tally.backup")
+}
+
+@Suite("The guide of RaftService")
+struct ServiceGuideTests {
+    @Test("Running a node in a server shows the code of this file")
+    func examples() throws {
+        let source = try Article("Tests/RaftServiceTests/ServiceGuideTests.swift")
+        let examples = try Article("Sources/RaftService/Documentation.docc/RunningANode.md").examples
+        #expect(examples.count == 4)
+        for example in examples { #expect(source.holds(example), "not compiled as it stands:\n\(example)") }
+    }
+}

@@ -1,0 +1,77 @@
+import RaftService
+import RaftTesting
+import TestHelpers
+import Testing
+
+@Suite("Work on the leader", .timeLimit(.minutes(1)))
+struct WhileLeadingTests {
+    private let cluster = TestCluster(Tally())
+    private let notes = Notes()
+
+    private func term() async throws -> Term { try #require(await cluster.leadership.first { _ in true }).term }
+
+    @Test("It runs in each term that the node leads, and is cancelled at its end and at a shutdown")
+    func terms() async throws {
+        let running = Running(
+            cluster.whileLeading(logger: notes.logger) { [notes] term in
+                notes.add("begins \(term)")
+                await cancellation()
+                notes.add("ends \(term)")
+                throw CancellationError()
+            })
+        let first = try await term()
+        await notes.expect(["begins \(first)"])
+        cluster.isLeading = false
+        await notes.expect(["begins \(first)", "ends \(first)"])
+        cluster.isLeading = true
+        let second = try await term()
+        await notes.expect(["begins \(first)", "ends \(first)", "begins \(second)"])
+        try await running.stop()
+        #expect(notes.all.dropFirst(3) == ["ends \(second)"])
+    }
+
+    @Test("Work that ends slowly does not overlap with the next one, and terms that have passed are skipped")
+    func slowEnd() async throws {
+        let release = AsyncStream.makeStream(of: Void.self)
+        let running = Running(
+            cluster.whileLeading { [notes] term in
+                notes.add("begins \(term)")
+                await cancellation()
+                notes.add("cancelled")
+                await Task { for await _ in release.stream {} }.value
+                notes.add("ends")
+            })
+        let first = try await term()
+        await notes.expect(["begins \(first)"])
+        for isLeading in [false, true] { cluster.isLeading = isLeading }
+        await notes.expect(["begins \(first)", "cancelled"])
+        for isLeading in [false, true] { cluster.isLeading = isLeading }
+        release.continuation.finish()
+        await notes.expect(["begins \(first)", "cancelled", "ends", "begins \(try await term())"])
+        try await running.stop()
+    }
+
+    @Test("Work that throws is logged and started again, and work that returns is done for its term")
+    func endings() async throws {
+        let running = Running(
+            cluster.whileLeading(retryingAfter: .zero, logger: notes.logger) { [notes] term in
+                if notes.all.isEmpty { throw CommandRefused("no mail server") }
+                notes.add("done in \(term)")
+            })
+        let failure = "the work of the leader failed, and starts again in \(Duration.zero): no mail server"
+        let first = try await term()
+        await notes.expect([failure, "done in \(first)"])
+        for isLeading in [false, true] { cluster.isLeading = isLeading }
+        await notes.expect([failure, "done in \(first)", "done in \(try await term())"])
+        try await running.stop()
+        #expect(notes.all.count == 3)
+    }
+
+    @Test("A shutdown does not wait for the pause after an error")
+    func pause() async throws {
+        let running = Running(
+            cluster.whileLeading(retryingAfter: .seconds(3600), logger: notes.logger) { _ in throw Tally.Broken() })
+        #expect(await eventually { notes.all.count == 1 })
+        try await running.stop()
+    }
+}
