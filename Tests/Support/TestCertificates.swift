@@ -9,14 +9,18 @@ public struct TestCertificates: Sendable {
     private let directory: String
 
     /// Makes the certificates of an authority, of members and of all roles of clients.
-    /// - Parameter directory: The folder for the files. If it has those of an earlier call, the same authority signs
-    ///   the new ones.
-    public init(in directory: String, cluster: String = "test", members: [Int] = [1], days: Int = 90) throws {
+    /// - Parameters:
+    ///   - directory: The folder for the files. If it has those of an earlier call, the same authority signs the new
+    ///     ones.
+    ///   - hosts: The value of the option `--hosts`.
+    public init(
+        in directory: String, cluster: String = "test", members: [Int] = [1], hosts: String? = nil, days: Int = 90
+    ) throws {
         self.directory = directory
         let list = members.map { "\($0)" }.joined(separator: ",")
         let command =
             "'\(packageDirectory)/scripts/make-certificates.sh' --directory '\(directory)' --cluster \(cluster) "
-            + "--members \(list) --days \(days) >/dev/null"
+            + "--members \(list) --days \(days) \(hosts.map { "--hosts '\($0)'" } ?? "") >/dev/null"
         guard system(command) == 0 else { throw Failure(description: "this command failed: \(command)") }
     }
 
