@@ -1,4 +1,5 @@
 import Glibc
+import NIOCore
 import RaftCore
 
 /// A client socket that uses system calls, so that this package's code is only on the server side. Each call blocks for
@@ -10,17 +11,10 @@ final class PlainSocket {
         switch address.kind {
         case .path(let path):
             descriptor = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
-            var name = sockaddr_un()
-            name.sun_family = sa_family_t(AF_UNIX)
-            withUnsafeMutableBytes(of: &name.sun_path) { $0.copyBytes(from: Array(path.utf8.prefix(107))) }
-            try connect(&name)
+            try connect(to: SocketAddress(unixDomainSocketPath: path))
         case .tcp(_, let port):
             descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue), 0)
-            var name = sockaddr_in()
-            name.sin_family = sa_family_t(AF_INET)
-            name.sin_port = port.bigEndian
-            name.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-            try connect(&name)
+            try connect(to: SocketAddress(ipAddress: "127.0.0.1", port: Int(port)))
         case .abstract: throw TransportError("no test needs this")
         }
         var idleTimeout = timeval(tv_sec: 20, tv_usec: 0)
@@ -29,12 +23,8 @@ final class PlainSocket {
 
     deinit { close(descriptor) }
 
-    private func connect<Name>(_ name: inout Name) throws {
-        let status = withUnsafePointer(to: &name) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                Glibc.connect(descriptor, $0, socklen_t(MemoryLayout<Name>.size))
-            }
-        }
+    private func connect(to address: SocketAddress) throws {
+        let status = address.withSockAddr { Glibc.connect(descriptor, $0, socklen_t($1)) }
         guard status == 0 else { throw TransportError("connect: \(String(cString: strerror(errno)))") }
     }
 

@@ -1,10 +1,12 @@
 import Glibc
+import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
 import RaftSockets
 import RaftTracing
 import RaftTransportUnix
+import TestHelpers
 import Testing
 
 @testable import RaftDaemon
@@ -46,20 +48,15 @@ struct InheritedSocketsTests {
 
     @Test("TCP sockets are matched by IP address and port", arguments: ["127.0.0.1", "localhost"])
     func tcp(_ host: String) async throws {
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
+        let port = try await freePort()
         let descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
         defer { close(descriptor) }
-        var length = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let isBound = withUnsafeMutablePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(descriptor, $0, length) == 0 && listen(descriptor, 1) == 0
-                    && getsockname(descriptor, $0, &length) == 0
-            }
+        var reuses: CInt = 1
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &reuses, socklen_t(MemoryLayout<CInt>.size))
+        let isBound = try SocketAddress(ipAddress: "127.0.0.1", port: port).withSockAddr {
+            bind(descriptor, $0, socklen_t($1)) == 0 && listen(descriptor, 1) == 0
         }
         #expect(isBound)
-        let port = UInt16(bigEndian: address.sin_port)
         let sockets = [ServiceEnvironment.Socket(descriptor: descriptor, name: "peer")]
         let settings = ["transport.listen=tcp:\(host):\(port)", "transport.unix.allowInsecureTCP=true"]
         #expect(try InheritedSockets(sockets, configuration("/tmp/x", settings)).peers.values.first == descriptor)
