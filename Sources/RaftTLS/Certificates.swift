@@ -297,6 +297,11 @@ package final class Certificates: Sendable {
 /// The user event that tells a gate of a new list of revoked keys.
 struct KeysRevoked: Sendable {}
 
+/// The user event with the protocol that ALPN has chosen, if any. Comes before ``CertificateEvent/verified(_:)``.
+package struct NegotiatedProtocol: Sendable {
+    package let name: String
+}
+
 /// A user event of a channel with TLS.
 package enum CertificateEvent: Sendable {
     /// The other end has proven who it is. Comes once, before its first byte.

@@ -1,3 +1,4 @@
+package import RaftCore
 package import RaftMembership
 
 /// The owner of a certificate, as a URI in the subject's alternative names.
@@ -19,7 +20,7 @@ package enum CertifiedIdentity: Hashable, Sendable {
             guard let id = UInt64(parts[2]), id > 0, String(id) == parts[2] else { return nil }
             self = .member(NodeID(id), cluster: cluster)
         case "clients":
-            guard let role = ClientRole(name: parts[2]) else { return nil }
+            guard let role = ClientRole.allCases.first(where: { "\($0)" == parts[2] }) else { return nil }
             self = .client(role, cluster: cluster)
         default: return nil
         }
@@ -86,21 +87,4 @@ extension CertifiedIdentity: CustomStringConvertible {
         case .client(let role, let cluster): "\(Self.scheme)\(Self.encode(cluster))/clients/\(role)"
         }
     }
-}
-
-/// The rights of a client. Each role includes those before it.
-package enum ClientRole: Int, Comparable, CaseIterable, Sendable {
-    /// Status, reads and metrics.
-    case read
-    /// Also proposals and sessions.
-    case write
-    /// Everything, also changes of the membership, backups and trace levels.
-    case operate
-
-    init?(name: Substring) {
-        guard let role = Self.allCases.first(where: { "\($0)" == name }) else { return nil }
-        self = role
-    }
-
-    package static func < (lhs: ClientRole, rhs: ClientRole) -> Bool { lhs.rawValue < rhs.rawValue }
 }

@@ -4,6 +4,7 @@ import RaftCore
 #if TLS
     import NIOEmbedded
     import NIOSSL
+    import Synchronization
 
     /// The certificates of one set of files, ready for connections.
     struct LoadedCertificates: Sendable {
@@ -17,7 +18,7 @@ import RaftCore
         /// The certificates of all authorities in the files, and the time at which those in use were chosen.
         private let choice: (candidates: [CertificateFields], time: Int64)
         private let client: NIOSSLContext
-        private let server: NIOSSLContext
+        private let server: ServerContexts
 
         /// - Parameter now: The time in seconds since 1970.
         /// - Throws: One line that names the file and says what to do.
@@ -44,7 +45,7 @@ import RaftCore
             let unfit = leaf.defect(forServer: false, isLeaf: true)
                 .map { "\(files.certificate) \(ofServer.path(of: leaf).objection(to: leaf, $0))" }
             let client: NIOSSLContext
-            let server: NIOSSLContext
+            let server: ServerContexts
             do throws(TransportError) {
                 let key = try Self.key(contents.key, in: files.key)
                 (client, server) = try Self.contexts(
@@ -53,7 +54,7 @@ import RaftCore
                 // BoringSSL does not even load some unfit certificates, or their keys, and does not say why.
                 throw unfit.map { TransportError($0) } ?? error
             }
-            let failure = Self.handshake(client: (client, ofServer), server: (server, ofClient))
+            let failure = Self.handshake(client: (client, ofServer), server: (server.plain, ofClient))
             // A client need not trust its own authority.
             if identity.member == nil || unfit != nil {
                 defect = unfit
@@ -97,7 +98,8 @@ import RaftCore
             for certificates: Certificates, replacements: Int, listener: TLSListener?
         ) throws -> [any ChannelHandler] {
             let verification = Verification(authorities, ofServer: listener == nil)
-            let tls = try verification.makeHandler(listener == nil ? client : server)
+            let tls = try verification.makeHandler(
+                listener.map { try server.context(offering: $0.applicationProtocols) } ?? client)
             let expiry = expiries.min { $0.time < $1.time } ?? Expiry(time: 0, authority: nil)
             let gate = TLSGate(
                 tls, certificates, verification: verification, expiry: expiry, replacements: replacements,
@@ -132,7 +134,7 @@ import RaftCore
 
         private static func contexts(
             chain: [CertificateFields], key: NIOSSLPrivateKey, authorities: Authorities, files: TLSFiles
-        ) throws(TransportError) -> (client: NIOSSLContext, server: NIOSSLContext) {
+        ) throws(TransportError) -> (client: NIOSSLContext, server: ServerContexts) {
             do {
                 var server = TLSConfiguration.makeServerConfigurationWithMTLS(
                     certificateChain: chain.map { .certificate($0.certificate) }, privateKey: .privateKey(key),
@@ -147,7 +149,7 @@ import RaftCore
                 client.trustRoots = server.trustRoots
                 // The certificate names a member of a cluster, whatever host it runs on.
                 client.certificateVerification = .noHostnameVerification
-                return (try NIOSSLContext(configuration: client), try NIOSSLContext(configuration: server))
+                return (try NIOSSLContext(configuration: client), try ServerContexts(server))
             } catch NIOSSLError.failedToLoadPrivateKey {
                 throw TransportError(
                     "\(files.key) is not the private key of certificate \(files.certificate): replace both files")
@@ -182,6 +184,33 @@ import RaftCore
                 return nil
             } catch {
                 return error
+            }
+        }
+    }
+
+    /// The contexts of a server, which differ only in the protocols that they offer with ALPN.
+    private final class ServerContexts: Sendable {
+        /// The context that offers no protocol.
+        let plain: NIOSSLContext
+        private let configuration: TLSConfiguration
+        /// The other contexts: at most one for each gateway.
+        private let others = Mutex<[[String]: NIOSSLContext]>([:])
+
+        init(_ configuration: TLSConfiguration) throws {
+            self.configuration = configuration
+            plain = try NIOSSLContext(configuration: configuration)
+        }
+
+        /// Returns the context for a list of protocols. Reads no files, so it may be called on an event loop.
+        func context(offering protocols: [String]) throws -> NIOSSLContext {
+            guard !protocols.isEmpty else { return plain }
+            return try others.withLock { others in
+                if let context = others[protocols] { return context }
+                var configuration = configuration
+                configuration.applicationProtocols = protocols
+                let context = try NIOSSLContext(configuration: configuration)
+                others[protocols] = context
+                return context
             }
         }
     }

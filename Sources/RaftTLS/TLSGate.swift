@@ -65,7 +65,7 @@
                 if let objection = path?.revocation(by: certificates.revoked) { fail(context, objection) }
                 return
             }
-            guard phase == .handshake, case .handshakeCompleted? = event as? TLSUserEvent else {
+            guard phase == .handshake, case .handshakeCompleted(let negotiated)? = event as? TLSUserEvent else {
                 return context.fireUserInboundEventTriggered(event)
             }
             guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
@@ -102,6 +102,7 @@
             listener?.handshakes.remove(self)
             // At another moment for each connection, as all could have been made at once.
             schedule(context, in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
+            if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
             context.fireUserInboundEventTriggered(CertificateEvent.verified(identity))
         }
 

@@ -1,3 +1,4 @@
+import RaftCore
 import RaftMembership
 import RaftTLS
 import Testing

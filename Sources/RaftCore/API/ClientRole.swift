@@ -1,0 +1,9 @@
+/// The rights of a client, as its certificate names them (rule N3). Each role includes those before it.
+public enum ClientRole: Comparable, CaseIterable, Sendable {
+    /// Status, reads and metrics.
+    case read
+    /// Also proposals and sessions.
+    case write
+    /// Everything, also changes of the membership, backups and trace levels.
+    case operate
+}
