@@ -4,7 +4,6 @@ import RaftMetricsExport
 import RaftTLS
 import RaftTracing
 import RaftTransportUnix
-import Synchronization
 
 /// Serves `GET /metrics` over HTTP/1.1, with one request per connection.
 package final class MetricsServer: Sendable {
@@ -14,7 +13,7 @@ package final class MetricsServer: Sendable {
     private let admit: @Sendable (CertifiedIdentity) -> String?
     private let tracer: RaftTracer
     private let hub: NIOLoopBoundBox<MetricsHub>
-    private let listeners = Mutex<[ListeningSocket]>([])
+    private let listeners: ListenerSet
 
     /// Creates a server that does not listen yet.
     /// - Parameters:
@@ -32,6 +31,7 @@ package final class MetricsServer: Sendable {
         self.certificates = limits.allowInsecureTCP ? nil : certificates
         self.admit = admit
         self.tracer = tracer
+        listeners = ListenerSet(for: "metrics", on: eventLoop)
         hub = .makeBoxSendingValue(MetricsHub(eventLoop: eventLoop, limits: limits, ask: ask), eventLoop: eventLoop)
     }
 
@@ -42,48 +42,24 @@ package final class MetricsServer: Sendable {
     package func start(listening addresses: [RaftAddress]) async throws -> [RaftAddress] {
         var options = SocketListener.Options()
         options.certificates = certificates
+        options.allowInsecureTCP = limits.allowInsecureTCP
+        options.allowsLoopback = true
         options.admit = admit
         options.maximumConnections = limits.maximumConnections
         options.tracer = tracer
-        var bound: [RaftAddress] = []
-        do {
-            for address in addresses {
-                options.allowInsecureTCP = limits.allowInsecureTCP || certificates == nil && address.isLoopback
-                let listener = try await SocketListener.listen(
-                    on: address, eventLoop: eventLoop, options: options,
-                    refused: { [hub, tracer] reason in
-                        guard hub.value.refusals.next() != nil else { return }
-                        tracer.notice(
-                            .clientRefused, "a metrics collector was refused: \(reason)", fields: [.reason(reason)])
-                    },
-                    initializer: { [hub] channel in
-                        channel.eventLoop.makeCompletedFuture { try hub.value.accepted(channel) }
-                    })
-                listeners.withLock { $0.append(listener) }
-                bound.append(listener.address)
-                tracer.info(
-                    .listenerStarted, "metrics are served at \(listener.address)",
-                    fields: [.address("\(listener.address)")])
-            }
-        } catch {
-            await stopListening()
-            throw error
-        }
-        return bound
+        return try await listeners.listen(
+            on: addresses, options: options,
+            refused: { [hub, tracer] reason, _ in
+                guard hub.value.refusals.next() != nil else { return }
+                tracer.notice(.clientRefused, "a metrics collector was refused: \(reason)", fields: [.reason(reason)])
+            },
+            accepted: { [hub] channel, _ in try hub.value.accepted(channel) })
     }
 
     /// Stops accepting connections and closes all. Further calls have no effect.
     package func shutdown() async {
-        await stopListening()
+        await listeners.close()
         // An event loop that was shut down has no connections.
         try? await eventLoop.submit { [hub] in hub.value.closeAll() }.get()
-    }
-
-    private func stopListening() async {
-        let listeners = listeners.withLock { listeners in
-            defer { listeners = [] }
-            return listeners
-        }
-        for listener in listeners { await listener.close() }
     }
 }

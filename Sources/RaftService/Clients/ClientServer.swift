@@ -15,7 +15,7 @@ package final class ClientServer: Sendable {
     private let certificates: Certificates?
     private let tracer: RaftTracer
     let hub: NIOLoopBoundBox<ClientConnections>
-    private let listeners = Mutex<[ListeningSocket]>([])
+    private let listeners: ListenerSet
     /// The first shutdown. Later ones only wait for it, because the event loop may have ended by then.
     private let stopping = Mutex<Task<Void, Never>?>(nil)
 
@@ -48,6 +48,7 @@ package final class ClientServer: Sendable {
         self.limits = limits
         self.certificates = certificates
         self.tracer = tracer
+        listeners = ListenerSet(for: "clients", on: eventLoop)
         hub = .makeBoxSendingValue(
             ClientConnections(
                 service: service, limits: limits, eventLoop: eventLoop, tracer: tracer, tally: tally, objection: admit),
@@ -71,27 +72,10 @@ package final class ClientServer: Sendable {
         options.allowedUserIDs = limits.allowedUserIDs
         options.fileMode = limits.fileMode
         options.tracer = tracer
-        var bound: [RaftAddress] = []
-        do {
-            for address in addresses {
-                options.inheritedDescriptor = inherited[address]
-                let listener = try await SocketListener.listen(
-                    on: address, eventLoop: eventLoop, options: options,
-                    refused: { [hub] reason in hub.value.refused(reason, at: "\(address)") },
-                    initializer: { [hub] channel in
-                        channel.eventLoop.makeCompletedFuture { try hub.value.accepted(channel, at: address) }
-                    })
-                listeners.withLock { $0.append(listener) }
-                bound.append(listener.address)
-                tracer.info(
-                    .listenerStarted, "clients are served at \(listener.address)",
-                    fields: [.address("\(listener.address)")])
-            }
-        } catch {
-            await stopListening()
-            throw error
-        }
-        return bound
+        return try await listeners.listen(
+            on: addresses, inherited: inherited, options: options,
+            refused: { [hub] in hub.value.refused($0, at: "\($1)") },
+            accepted: { [hub] in try hub.value.accepted($0, at: $1) })
     }
 
     /// Relays requests to the leader over `transport`, and serves those that other members relay (rule W11).
@@ -138,17 +122,9 @@ package final class ClientServer: Sendable {
     }
 
     private func drain() async {
-        await stopListening()
+        await listeners.close()
         // An event loop that was shut down has no connections.
         try? await eventLoop.flatSubmit { [hub] in hub.value.drain() }.get()
-    }
-
-    private func stopListening() async {
-        let listeners = listeners.withLock { listeners in
-            defer { listeners = [] }
-            return listeners
-        }
-        for listener in listeners { await listener.close() }
     }
 }
 

@@ -13,6 +13,12 @@ package enum SocketListener {
         package var allowInsecureTCP = false
         /// The certificates for TCP. Without them, TCP needs `allowInsecureTCP`.
         package var certificates: Certificates?
+        /// Whether TCP on the loopback interface is in clear text if there are no certificates.
+        package var allowsLoopback = false
+        /// The protocols that TLS offers with ALPN, each of 1 to 255 bytes. The channel gets `NegotiatedProtocol`.
+        package var applicationProtocols: [String] = []
+        /// Whether connections wait in the kernel until `ListenerSet.resume()`.
+        package var isPaused = false
         /// Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil. The
         /// certificate is valid, and of the same cluster. By default, only members may connect. The channel gets
         /// `CertificateEvent.verified` too.
@@ -53,13 +59,14 @@ package enum SocketListener {
         refused: @escaping @Sendable (String) -> Void,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) async throws -> ListeningSocket {
-        let isTCPAllowed = options.allowInsecureTCP || options.certificates != nil
+        let isTCPAllowed =
+            options.allowInsecureTCP || options.certificates != nil || options.allowsLoopback && address.isLoopback
         if let objection = InternetAddress.objection(to: address, isTCPAllowed: isTCPAllowed) { throw objection }
         let certificates = options.allowInsecureTCP ? nil : options.certificates
         let tls = certificates.map {
             TLSListener(
                 $0, eventLoop: eventLoop, maximumHandshakes: min(256, max(1, options.maximumConnections / 4)),
-                admit: options.admit, refused: refused)
+                applicationProtocols: options.applicationProtocols, admit: options.admit, refused: refused)
         }
         let (descriptor, file) = try open(address, options)
         // Not left to NIO, which on an error does not give the descriptor back. An inherited socket is listened on
@@ -72,8 +79,9 @@ package enum SocketListener {
         }
         let isUnix = UnixSocketAddress(address) != nil
         let allowed = options.allowedUserIDs
-        @Sendable func accept(on descriptor: CInt) -> EventLoopFuture<any Channel> {
+        @Sendable func accept(on descriptor: CInt, isPaused: Bool) -> EventLoopFuture<any Channel> {
             ServerBootstrap(group: eventLoop).serverChannelOption(.backlog, value: Self.backlog)
+                .serverChannelOption(.autoRead, value: !isPaused)
                 .serverChannelInitializer { channel in
                     // Pauses when the process has no descriptor left. Without it, the event loop would do nothing but
                     // try again.
@@ -98,10 +106,10 @@ package enum SocketListener {
                 .withBoundSocket(descriptor)
         }
         do {
-            let channel = try await accept(on: descriptor).get()
+            let channel = try await accept(on: descriptor, isPaused: options.isPaused).get()
             if let file {
                 try await channel.pipeline.addHandler(file).get()
-                restore(file, of: channel, options: options, accept: accept)
+                restore(file, of: channel, options: options) { accept(on: $0, isPaused: false) }
             }
             return ListeningSocket(address: address.bound(by: channel), channel: channel)
         } catch {
