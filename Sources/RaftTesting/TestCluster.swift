@@ -174,6 +174,39 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         }
     }
 
+    /// Returns the status of node 1 in a cluster of the voters 1 and 2. Node 2 leads whenever node 1 does not.
+    public func status() -> RaftStatus {
+        let (leadership, applied, failure) = state.withLock { ($0.leadership, $0.applied, $0.failure) }
+        let members = [1, 2].map { Membership.Record(member: Member(id: $0, incarnation: 1), addresses: []) }
+        var status = RaftStatus(
+            member: members[0].member, clusterName: "test", role: leadership.role, term: leadership.term)
+        status.cluster = ClusterID(high: 0, low: 1)
+        status.leader = leadership.leader
+        (status.commitIndex, status.appliedIndex) = (applied, applied)
+        (status.flushedIndex, status.lastIndex) = (applied, applied)
+        // The members are valid.
+        status.membership = (try? Membership(members: members, voters: [1, 2])) ?? Membership()
+        status.isMembershipCommitted = true
+        status.isDiskFull = failure?.code == .diskFull
+        return status
+    }
+
+    /// Hands leadership over to node 2, which makes ``isLeading`` false.
+    @discardableResult
+    public func transferLeadership(to target: NodeID? = nil) throws(RaftError) -> NodeID {
+        if let failure { throw failure }
+        guard isLeading else { throw RaftError(.notLeader, "node 2 is the leader", leader: LeaderHint(id: 2)) }
+        let target = target ?? 2
+        guard target == 1 || target == 2 else { throw RaftError(.transferFailed, "node \(target) is not a voter") }
+        isLeading = target == 1
+        return target
+    }
+
+    /// Throws `snapshotFailed`, as a node does whose storage keeps no snapshots.
+    public func backup(_ guarantee: ReadGuarantee) throws(RaftError) -> RaftBackup {
+        throw failure ?? RaftError(.snapshotFailed, "a TestCluster keeps no snapshots: test backups with a Raft node")
+    }
+
     public func logTime() -> Duration { state.withLock { $0.time } }
 
     public func read<Value: Sendable>(

@@ -27,6 +27,13 @@ package final class BackupFileReader: SnapshotReader {
         header = try BackupHeader(decoding: try file.read(at: 0, count: headerBytes), path)
         let expected = header.fileBytes(headerBytes: headerBytes)
         guard fileBytes >= expected else { throw Self.isCut(path, at: fileBytes, instead: expected) }
+        // A transfer may add zeros up to a multiple of 512 bytes and a digest of 32, as clients of etcd demand.
+        let padding = Int((512 - expected % 512) % 512)
+        if fileBytes == expected + UInt64(padding + 32),
+            try file.read(at: expected, count: padding).allSatisfy({ $0 == 0 })
+        {
+            return
+        }
         guard fileBytes == expected else {
             throw StorageError(.damaged, "\(path) is damaged: \(fileBytes - expected) bytes follow its end")
         }
@@ -96,7 +103,7 @@ package final class BackupFileReader: SnapshotReader {
             whole = BackupFile.checksum(whole, bytes)
             body = BackupFile.checksum(body, chunk)
         }
-        let place = fileBytes - UInt64(BackupHeader.endBytes)
+        let place = header.fileBytes(headerBytes: headerBytes) - UInt64(BackupHeader.endBytes)
         let end = try file.read(at: place, count: BackupHeader.endBytes)
         var expected = ByteWriter(capacity: BackupHeader.endBytes)
         expected.write(BackupHeader.endMagic)

@@ -25,13 +25,7 @@ package final class BackupFileWriter {
     private var place: Place
     private let temporary: String
     private var file: BackupFile?
-    private var header: BackupHeader?
-    private var headerBytes = 0
-    /// The number of bytes of the body so far, including buffered ones.
-    private var written: UInt64 = 0
-    private var chunk: [UInt8] = []
-    private var bodyChecksum: UInt32 = 0
-    private var fileChecksum: UInt32 = 0
+    private var encoder: BackupEncoder?
 
     /// - Throws: `StorageError`: `misuse` if the file exists and `replaces` is false; `foreign` if `path` is not a
     ///   regular file; `io`, `full`.
@@ -78,49 +72,22 @@ package final class BackupFileWriter {
     }
 
     /// Whether the header was written.
-    package var hasBegun: Bool { header != nil }
+    package var hasBegun: Bool { encoder != nil }
 
     /// Writes the header. Call this first.
     /// - Throws: `StorageError` code `damaged` for a snapshot without a state, such as that of a witness.
     package func begin(_ header: BackupHeader) throws(StorageError) {
-        guard !header.snapshot.isWithoutBody else {
-            throw StorageError(.damaged, "snapshot \(header.snapshot.id) of node \(header.node) has no state")
-        }
-        let bytes = header.encoded()
-        self.header = header
-        headerBytes = bytes.count
-        try put(bytes)
+        encoder = try BackupEncoder(header)
+        try append([])
     }
 
     /// Appends bytes of the body, in pieces of any size.
-    package func append(_ bytes: [UInt8]) throws(StorageError) {
-        guard let header else { throw StorageError(.misuse, "\(path) has no header yet") }
-        guard written + UInt64(chunk.count + bytes.count) <= header.snapshot.size else {
-            throw StorageError(.damaged, "received more than the expected \(header.snapshot.size) bytes")
-        }
-        bodyChecksum = BackupFile.checksum(bodyChecksum, bytes)
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let part = rest.prefix(header.chunkBytes - chunk.count)
-            chunk += part
-            rest = rest.dropFirst(part.count)
-            if chunk.count == header.chunkBytes { try flush() }
-        }
-    }
+    package func append(_ bytes: [UInt8]) throws(StorageError) { try put(try encoder?.encode(bytes)) }
 
-    private func flush() throws(StorageError) {
-        var head = ByteWriter(capacity: BackupHeader.chunkHeadBytes)
-        head.write(UInt32(chunk.count))
-        head.write(BackupFile.checksum(chunk))
-        try put(head.bytes)
-        try put(chunk)
-        written += UInt64(chunk.count)
-        chunk.removeAll(keepingCapacity: true)
-    }
-
-    private func put(_ bytes: [UInt8]) throws(StorageError) {
+    /// - Parameter bytes: The output of the encoder; nil if there is no encoder yet.
+    private func put(_ bytes: [UInt8]?) throws(StorageError) {
+        guard let bytes else { throw StorageError(.misuse, "\(path) has no header yet") }
         guard let file else { throw StorageError(.misuse, "\(path) was already finished or discarded") }
-        fileChecksum = BackupFile.checksum(fileChecksum, bytes)
         try file.append(bytes)
     }
 
@@ -129,26 +96,17 @@ package final class BackupFileWriter {
     /// - Throws: `StorageError`: `damaged` if the body does not match the header. The file is then not created.
     @discardableResult
     package func finish() throws(StorageError) -> UInt64 {
-        guard let header else { throw StorageError(.misuse, "\(path) has no header yet") }
-        if !chunk.isEmpty { try flush() }
-        guard written == header.snapshot.size, bodyChecksum == header.snapshot.checksum else {
-            throw StorageError(
-                .damaged,
-                "the received data is not snapshot \(header.snapshot.id): it has \(written) bytes and another checksum")
-        }
-        try put(BackupHeader.endMagic)
-        var end = ByteWriter(capacity: 4)
-        end.write(fileChecksum)
-        try put(end.bytes)
+        try put(try encoder?.finish())
+        let size = encoder?.header.fileBytes ?? 0
         try file?.synchronize()
         if case .stream = place {
             file = nil
-            return header.fileBytes(headerBytes: headerBytes)
+            return size
         }
         try takeName()
         file = nil
         try BackupFile(opening: Self.directory(of: path), O_RDONLY | O_DIRECTORY).synchronize()
-        return header.fileBytes(headerBytes: headerBytes)
+        return size
     }
 
     private func takeName() throws(StorageError) {

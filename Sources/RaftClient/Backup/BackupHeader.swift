@@ -129,6 +129,9 @@ package struct BackupHeader: Hashable, Sendable {
 
     var chunkCount: UInt64 { (snapshot.size + UInt64(chunkBytes) - 1) / UInt64(chunkBytes) }
 
+    /// The size of the whole file in bytes.
+    package var fileBytes: UInt64 { fileBytes(headerBytes: encoded().count) }
+
     /// Returns the size of the whole file if its header has `length` bytes.
     func fileBytes(headerBytes length: Int) -> UInt64 {
         UInt64(length) + snapshot.size + chunkCount * UInt64(Self.chunkHeadBytes) + UInt64(Self.endBytes)

@@ -7,6 +7,12 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
 
     package var release: MachineRelease { MachineRelease(of: machine) }
 
+    /// Returns the state machine with its own type.
+    func unwrapped<Machine: StateMachine>(as _: Machine.Type) throws(RaftError) -> Machine {
+        if let machine = machine as? Machine { return machine }
+        throw RaftError(.refused, "this node runs a \(type(of: machine)), not a \(Machine.self)", outcome: .rejected)
+    }
+
     public var isInline: Bool { machine.isInline }
 
     public var metrics: [StateMachineMetric] { machine.metrics }

@@ -24,6 +24,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     let release: MachineRelease
     /// Whether the state machine passes everything on to another one, and its commands are bytes.
     let isWrapper: Bool
+    let openBackups = BackupPlace.Count()
     private let termination: Termination
     private let isShuttingDown = Atomic<Bool>(false)
     /// The end of the first call of ``shutdown()``.

@@ -1,3 +1,5 @@
+public import RaftMembership
+
 /// A member of a cluster in this process: your own ``Raft`` node, the node of a daemon for its gateways, or a
 /// `TestCluster`.
 ///
@@ -18,6 +20,21 @@ public protocol RaftNode<Machine>: Replicated {
     /// The leader, now and after every change. A slow reader gets the latest state. The stream ends with the node.
     var leadership: AsyncStream<RaftLeadership> { get }
 
+    /// Returns the present state of the node, with the members of its cluster. Needs no leader.
+    func status() async -> RaftStatus
+
+    /// Hands leadership over to `target`, or to the best voter if that is nil, and returns the new leader.
+    ///
+    /// - Throws: `RaftError`: `transferFailed` with the reason, or `notLeader`.
+    @discardableResult
+    func transferLeadership(to target: NodeID?) async throws(RaftError) -> NodeID
+
+    /// Takes a snapshot of this node's state, and returns it as a backup.
+    ///
+    /// - Parameter guarantee: how fresh the state must be.
+    /// - Throws: `RaftError` as a query does; `snapshotFailed`; `overloaded` if too many backups are open.
+    func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup
+
     /// Returns an estimate of the log's time, to show the time that is left until a deadline (rule K3).
     ///
     /// Do not decide with it whether something is due. Only the state machine does that, from the time of an entry.
@@ -30,4 +47,7 @@ extension RaftNode {
     public func read<Value: Sendable>(_ body: @Sendable (Machine) throws -> Value) async throws -> Value {
         try await read(.linearizable, body)
     }
+
+    /// Returns a backup that has every command that was acknowledged before.
+    public func backup() async throws(RaftError) -> RaftBackup { try await backup(.linearizable) }
 }

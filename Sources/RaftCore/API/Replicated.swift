@@ -52,9 +52,19 @@ extension Replicated<AnyStateMachine> {
     }
 }
 
+extension Raft<AnyStateMachine> {
+    /// Returns this node with the state machine `type`, which must be the type that it runs.
+    /// - Parameter name: The name of the state machine in the settings of a daemon, for backups.
+    package func node<Typed: StateMachine>(_ type: Typed.Type, named name: String) -> any RaftNode<Typed> {
+        TypedMachine<Typed, Raft>(bytes: self, name: name)
+    }
+}
+
 /// Translates between a state machine's types and the bytes of a client or a daemon's node.
 private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMachine>>: Replicated {
     let bytes: Bytes
+    /// The name of the state machine in the settings of a daemon; empty if unknown.
+    var name = ""
 
     func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
         try Self.output(in: try await bytes.propose(try Machine.payload(of: command)))
@@ -101,6 +111,32 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
                 .refused,
                 "the command was applied, but its output cannot be decoded for \(Machine.self): \(error)")
         }
+    }
+}
+
+extension TypedMachine: RaftNode where Bytes: RaftNode {
+    func read<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @Sendable (Machine) throws -> Value
+    ) async throws -> Value {
+        try await bytes.read(guarantee) { try body(try $0.unwrapped(as: Machine.self)) }
+    }
+
+    var outputs: RaftOutputs<Machine.Output> { bytes.outputs.converted { try Self.output(in: $0) } }
+
+    var leadership: AsyncStream<RaftLeadership> { bytes.leadership }
+
+    func logTime() async throws(RaftError) -> Duration { try await bytes.logTime() }
+
+    func status() async -> RaftStatus { await bytes.status() }
+
+    func transferLeadership(to target: NodeID?) async throws(RaftError) -> NodeID {
+        try await bytes.transferLeadership(to: target)
+    }
+
+    func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup {
+        var backup = try await bytes.backup(guarantee)
+        backup.machine = name
+        return backup
     }
 }
 

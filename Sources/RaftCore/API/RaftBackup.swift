@@ -1,0 +1,122 @@
+public import RaftMembership
+import Synchronization
+
+/// The state of a cluster at one log index, from which the command `restore` can make a new cluster (rule Q1).
+///
+/// `write(to:)` of the module `RaftService` makes the backup file. The value keeps a snapshot file open, also after a
+/// newer snapshot has replaced it, so release it soon. A node has at most four at a time.
+public struct RaftBackup: Sendable {
+    package let snapshot: Snapshot
+    package let clusterName: String
+    package let node: NodeID
+    /// The name of the state machine in the settings of a daemon; empty if unknown.
+    package var machine = ""
+    fileprivate let body: BackupBody
+
+    /// The last log index that the backup contains.
+    public var index: LogIndex { snapshot.last.index }
+
+    /// Returns `count` bytes of the snapshot's body from `offset` on; fewer only at the end.
+    package func read(at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8] {
+        try await body.use { try $0.read(at: offset, count: count) }
+    }
+}
+
+extension Raft {
+    /// Takes a snapshot of this node's state, and returns it as a backup. Any member with a state machine can do this.
+    ///
+    /// - Parameter guarantee: how fresh the state must be.
+    /// - Throws: `RaftError` as ``query(_:_:)`` does; `snapshotFailed`; `overloaded` if four backups are open.
+    public func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup {
+        let place = try BackupPlace(in: openBackups)
+        try await withCheckedContinuation { continuation in
+            read(guarantee, trace: nil) { continuation.resume(returning: $0.map { _ in }) }
+        }.get()
+        var attempts = 3
+        while true {
+            let snapshot = try await self.snapshot()
+            let body = BackupBody(of: snapshot.id, in: self, place: place)
+            do {
+                try await body.use { _ in }
+                return RaftBackup(snapshot: snapshot, clusterName: host.clusterName, node: host.node, body: body)
+            } catch {
+                // A newer snapshot may have replaced this one before it was opened.
+                attempts -= 1
+                if attempts == 0 { throw error }
+            }
+        }
+    }
+}
+
+/// One of the places for open backups, which are limited because each holds a file and a thread.
+final class BackupPlace: Sendable {
+    /// The number of places that a node has given out.
+    final class Count: Sendable {
+        fileprivate let value = Mutex(0)
+    }
+
+    private static let most = 4
+    private let count: Count
+
+    init(in count: Count) throws(RaftError) {
+        try count.value.withLock { value throws(RaftError) in
+            guard value < Self.most else {
+                throw RaftError(.overloaded, "\(value) backups are in progress, which is the limit: try again later")
+            }
+            value += 1
+        }
+        self.count = count
+    }
+
+    deinit { count.value.withLock { $0 -= 1 } }
+}
+
+/// The file of a snapshot, with a queue for its reads, which block.
+private final class BackupBody: Sendable {
+    private let id: SnapshotID
+    private let queue: any SerialQueue
+    private let place: BackupPlace
+    private let open: @Sendable () throws -> any SnapshotReader
+    private let reportDamage: @Sendable (any Error) -> Void
+    private let reader = Mutex<(any SnapshotReader)?>(nil)
+
+    init<Machine>(of id: SnapshotID, in raft: Raft<Machine>, place: BackupPlace) {
+        self.id = id
+        self.place = place
+        queue = raft.makeSnapshotQueue()
+        open = { try raft.openBody(of: id) }
+        reportDamage = { raft.reportDamage(of: id, $0) }
+    }
+
+    deinit {
+        // Closing a deleted file can take long, because the file system then frees its blocks.
+        let reader = reader.withLock { $0 }
+        queue.schedule(ClosureJob { withExtendedLifetime(reader) {} })
+        queue.stop()
+    }
+
+    /// Runs `body` on the queue. The first call opens the file.
+    func use<Value: Sendable>(
+        _ body: @escaping @Sendable (any SnapshotReader) throws -> Value
+    ) async throws(RaftError) -> Value {
+        let known = reader.withLock { $0 }
+        let result = await withCheckedContinuation { [open] continuation in
+            queue.schedule(
+                ClosureJob {
+                    continuation.resume(
+                        returning: Result<(any SnapshotReader, Value), any Error> {
+                            let file = try known ?? open()
+                            return (file, try body(file))
+                        })
+                })
+        }
+        do {
+            let (file, value) = try result.get()
+            reader.withLock { $0 = file }
+            return value
+        } catch {
+            reportDamage(error)
+            throw RaftError(.snapshotFailed, "snapshot \(id) cannot be read: \(error)")
+        }
+    }
+}
