@@ -9,6 +9,7 @@ enum GatewayFault: CaseIterable, Sendable {
     case signLost, amountReturned, refusedIsDone, replyShared
     case rejectedIsDone, silentAfterFailure
     case unknownIsNotDone, unknownIsDone, unknownIsRepeated
+    case roleIgnored, forbiddenIsDone
     case shutdownIgnored, shutdownFails
 }
 
@@ -33,13 +34,15 @@ final class TextGateway: Service {
 
     private let name: String
     private let cluster: TestCluster<Adder>
+    private let role: ClientRole
     private let fault: GatewayFault?
     private let lastReply = Mutex("")
     private let hasFailed = Mutex(false)
 
-    init(_ name: String, _ cluster: TestCluster<Adder>, fault: GatewayFault?) {
+    init(_ name: String, _ cluster: TestCluster<Adder>, role: ClientRole, fault: GatewayFault?) {
         self.name = name
         self.cluster = cluster
+        self.role = role
         self.fault = fault
     }
 
@@ -60,6 +63,7 @@ final class TextGateway: Service {
 
     private func reply(to text: String) async throws -> String {
         if hasFailed.withLock({ $0 }) { throw NoConnection() }
+        if role < .write, fault != .roleIgnored { return fault == .forbiddenIsDone ? "done" : "not done" }
         let amount = Int(text) ?? 0
         do {
             let total = try await cluster.propose(fault == .signLost ? abs(amount) : amount)

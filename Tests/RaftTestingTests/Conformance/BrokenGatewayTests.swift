@@ -18,6 +18,8 @@ struct BrokenGatewayTests {
         (.unknownIsNotDone, .unknownOutcomes),
         (.unknownIsDone, .unknownOutcomes),
         (.unknownIsRepeated, .unknownOutcomes),
+        (.roleIgnored, .roles),
+        (.forbiddenIsDone, .roles),
         (.shutdownIgnored, .gatewayShutdown),
         (.shutdownFails, .gatewayShutdown),
     ]
@@ -26,7 +28,7 @@ struct BrokenGatewayTests {
         var suite = GatewayConformance(
             Adder(),
             command: { random in Int.random(in: -20...20, using: &random) },
-            gateway: { endpoint, cluster in TextGateway(endpoint.name, cluster, fault: fault) },
+            gateway: { endpoint, cluster, role in TextGateway(endpoint.name, cluster, role: role, fault: fault) },
             client: { endpoint, amount in
                 let reply = try await TextGateway.send("\(amount)", to: endpoint.name)
                 if reply == "not done" { return .notDone }
@@ -68,5 +70,19 @@ struct BrokenGatewayTests {
         cluster.failure = RaftError(.unknown, "the leader was lost")
         await #expect(throws: RaftError.self) { try await cluster.propose(1) }
         #expect(cluster.machine.total == 6, "a command of unknown outcome may be applied")
+    }
+
+    @Test("A test cluster shows its status, and hands leadership over once")
+    func status() async throws {
+        let cluster = TestCluster(Adder())
+        _ = try await cluster.propose(5)
+        let before = cluster.status()
+        #expect(before.role == .leader && before.appliedIndex == 1 && before.membership.voters == [1, 2])
+        let stranger = #expect(throws: RaftError.self) { try cluster.transferLeadership(to: 3) }
+        #expect(stranger?.code == .transferFailed)
+        #expect(try cluster.transferLeadership() == 2)
+        #expect(cluster.status().leader?.id == 2 && cluster.status().term > before.term)
+        let again = #expect(throws: RaftError.self) { try cluster.transferLeadership() }
+        #expect(again?.code == .notLeader)
     }
 }

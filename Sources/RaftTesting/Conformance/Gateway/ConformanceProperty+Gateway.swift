@@ -11,6 +11,8 @@ extension ConformanceProperty {
         "unknown-outcomes", "A command whose outcome is unknown is reported as unknown, and is not proposed again.",
         rules: "W1"
     )
+    package static let roles = ConformanceProperty(
+        "roles", "The command of a client with the role read is refused, and does not reach the cluster.", rules: "N3")
     package static let gatewayShutdown = ConformanceProperty(
-        "shutdown", "The gateway ends when it is asked to shut down, also while clients wait for replies.")
+        "shutdown", "The gateway ends when it is asked to shut down, also while clients wait for replies or are idle.")
 }

@@ -6,12 +6,15 @@ public import ServiceLifecycle
 /// ```swift
 /// let suite = GatewayConformance(
 ///     Counter(), command: { random in Int.random(in: 1...9, using: &random) },
-///     gateway: { endpoint, cluster in CounterGateway(port: endpoint.port, cluster) },
+///     gateway: { endpoint, cluster, role in
+///         try GatewayServer(CounterGateway(cluster), listeningOn: "tcp:127.0.0.1:\(endpoint.port)", role: role)
+///     },
 ///     client: { endpoint, amount in try await add(amount, port: endpoint.port) })
 /// try await suite.check().requireConformance()
 /// ```
 ///
-/// The gateway gets a ``TestCluster``, which can reject commands and leave their outcome unknown.
+/// The gateway gets a ``TestCluster``, which can reject commands and leave their outcome unknown. `GatewayServer`
+/// of `RaftDaemon` makes a service of a `Gateway`.
 public struct GatewayConformance<Machine: StateMachine>: Sendable {
     /// The seed of all random choices.
     public var seed: UInt64 = 1
@@ -22,19 +25,22 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
 
     let machine: Machine
     let command: @Sendable (inout SeededRandom) -> Machine.Command
-    let gateway: @Sendable (TestEndpoint, TestCluster<Machine>) async throws -> any Service
+    let gateway: @Sendable (TestEndpoint, TestCluster<Machine>, ClientRole) async throws -> any Service
+    /// Whether the gateway knows the roles of clients.
+    private var hasRoles = true
     let client: @Sendable (TestEndpoint, Machine.Command) async throws -> GatewayReply<Machine.Output>
 
+    /// Creates the suite for a gateway whose clients have roles.
     /// - Parameters:
     ///   - machine: A state machine to which nothing was applied.
     ///   - command: Makes a command that the gateway's protocol can express, from the given source of chance.
-    ///   - gateway: Makes the gateway, which must listen at the endpoint.
+    ///   - gateway: Makes the gateway, which must listen at the endpoint, and give all clients the role.
     ///   - client: Connects to the endpoint, sends a command in the gateway's protocol, and returns the reply. Throws
     ///     if there is none, because the connection fails or ends.
     public init(
         _ machine: Machine,
         command: @escaping @Sendable (inout SeededRandom) -> Machine.Command,
-        gateway: @escaping @Sendable (TestEndpoint, TestCluster<Machine>) async throws -> any Service,
+        gateway: @escaping @Sendable (TestEndpoint, TestCluster<Machine>, ClientRole) async throws -> any Service,
         client: @escaping @Sendable (TestEndpoint, Machine.Command) async throws -> GatewayReply<Machine.Output>
     ) {
         self.machine = machine
@@ -43,8 +49,21 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
         self.client = client
     }
 
+    /// Creates the suite for a service that knows no roles, such as an application of a web framework.
+    public init(
+        _ machine: Machine,
+        command: @escaping @Sendable (inout SeededRandom) -> Machine.Command,
+        gateway: @escaping @Sendable (TestEndpoint, TestCluster<Machine>) async throws -> any Service,
+        client: @escaping @Sendable (TestEndpoint, Machine.Command) async throws -> GatewayReply<Machine.Output>
+    ) {
+        self.init(
+            machine, command: command, gateway: { endpoint, cluster, _ in try await gateway(endpoint, cluster) },
+            client: client)
+        hasRoles = false
+    }
+
     /// All properties, in the order in which they are checked.
-    package var properties: [ConformanceProperty] { Self.checks.map(\.property) }
+    package var properties: [ConformanceProperty] { Self.checks.map(\.property).filter { hasRoles || $0 != .roles } }
 
     /// Checks every property, and goes on after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
@@ -73,6 +92,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
             (.parallelCalls, { try await $0.parallelCalls() }),
             (.rejectedCommands, { try await $0.failures([.notLeader, .overloaded, .diskFull, .stopped]) }),
             (.unknownOutcomes, { try await $0.failures([.unknown]) }),
+            (.roles, { try await $0.refusesReader() }),
             (.gatewayShutdown, { try await $0.shutdown() }),
         ]
     }

@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import RaftCore
 import RaftMembership
@@ -34,7 +35,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         }
         let service: any Service
         do {
-            service = try await suite.gateway(endpoint, cluster)
+            service = try await suite.gateway(endpoint, cluster, property == .roles ? .read : .write)
         } catch {
             throw ConformanceFailure(property, "the gateway cannot be created: \(error)")
         }
@@ -142,7 +143,21 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         }
     }
 
+    func refusesReader() async throws {
+        addToHistory("send \(commands[0]) with the role read")
+        let reply = try await reply(to: commands[0])
+        guard cluster.calls.isEmpty else { throw failure("the gateway proposed the command of a reader") }
+        guard case .notDone = reply else { throw failure("the command was refused, but the client got \(reply)") }
+    }
+
     func shutdown() async throws {
+        let idle = endpoint.connect()
+        defer { if let idle { close(idle) } }
+        if idle != nil {
+            addToHistory("connect, and send nothing")
+            // Connections are accepted in order, so the gateway has the idle one after this.
+            _ = try await reply(to: commands[0])
+        }
         addToHistory("send 10 commands at the same time, and ask the gateway to shut down")
         let clients = commands.prefix(10).map { command in Task { try? await suite.client(endpoint, command) } }
         await group.triggerGracefulShutdown()
