@@ -144,7 +144,7 @@ let development: [Target] = [
     tests("RaftTracingTests", ["RaftTracingJournald", "RaftTracingSpans", "TestHelpers"]),
     tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
     tests("RaftServiceTests", ["RaftService", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", metricsTestKit]),
-    tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "TestHelpers", metricsTestKit]),
+    tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", metricsTestKit]),
     tests("RaftPlatformTests", ["RaftPlatform"]),
     tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
     tests("RaftSimulationTests", ["RaftProof", "TestHelpers"], exclude: ["Data"]),

@@ -19,7 +19,7 @@ private let storage: RaftModule =
 private let port = ConfigurationKey("port", .integer(in: 1...65535), summary: "The TCP port")
 
 private let gateway: RaftModule =
-    .gateway("http", settings: [port], machine: Counter.self) { context, counter in
+    .gatewayService("http", settings: [port], machine: Counter.self) { context, counter in
         HTTPServer(port: try context.integer("port"), maximumConnections: context.maximumConnections) {
             await CounterAPI(counter: counter).answer($0)
         }

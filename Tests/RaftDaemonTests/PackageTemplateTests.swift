@@ -47,7 +47,7 @@ struct PackageTemplateTests {
                     MemorySink()
                 }
             case .gateway:
-                .gateway(
+                .gatewayService(
                     "word-counter", settings: [ConfigurationKey("port", .integer(in: 1...65535), summary: "A port")],
                     machine: Register.self
                 ) { _, _ in preconditionFailure("nothing is started") }

@@ -8,6 +8,7 @@ extension NodeConfiguration {
         try checkMembers()
         try checkClients()
         try checkMetrics()
+        try checkGateways()
         try checkMark()
         try checkSpans()
         let context = ModuleContext(configuration: self)
@@ -15,6 +16,7 @@ extension NodeConfiguration {
         try registry.transport(transportModule).check(context)
         let machine = try registry.machine(machineModule)
         for name in gateways {
+            try registry.gateway(name).check(context)
             let expected = try registry.gateway(name).machine
             guard machine.type != expected else { continue }
             throw ConfigurationProblem(
@@ -86,6 +88,27 @@ extension NodeConfiguration {
             others: [(listen, "members", "metrics need"), (clientsListen, "clients", "metrics need")])
     }
 
+    private func checkGateways() throws(ConfigurationProblem) {
+        var others = [(listen, "members"), (clientsListen, "clients"), (metricsListen, "metrics")]
+        for gateway in listeningGateways {
+            guard !gateway.listen.isEmpty else {
+                throw ConfigurationProblem(
+                    gateway.key("listen"),
+                    "is empty, and clients could not reach the gateway: add an address such as tcp:127.0.0.1:7300")
+            }
+            try checkListener(
+                gateway.key("listen"), addresses: gateway.listen,
+                isTCPAllowed: { $0.isLoopback || gateway.allowInsecureTCP || tls != nil },
+                lets: "read and change everything", allowedBy: gateway.key("allowInsecureTCP"),
+                others: others.map { ($0, $1, "gateway \(gateway.name) needs") })
+            others.append((gateway.listen, "gateway \(gateway.name)"))
+            guard settings.isSet(gateway.key("advertise")) else { continue }
+            for (position, text) in gateway.advertise.enumerated() {
+                try AddressSetting(text: text, key: gateway.key("advertise"), element: position).checkReachable()
+            }
+        }
+    }
+
     /// Checks the addresses of a listener.
     /// - Parameters:
     ///   - deed: The actions that a program could take if it connects over TCP.
@@ -146,8 +169,22 @@ extension NodeConfiguration {
                 "clients.listen",
                 "is open to other hosts, but clients there do not learn this node's address: set clients.advertise")
         }
+        for gateway in listeningGateways {
+            if gateway.listen.contains(where: AdvertisedAddresses.isWildcard),
+                !gateway.advertise.contains(where: AdvertisedAddresses.isReachableFromOutside)
+            {
+                add(
+                    gateway.key("listen"),
+                    "is open to other hosts, but clients there do not learn this node's address: set "
+                        + gateway.key("advertise"))
+            }
+            if tls == nil, !gateway.allowInsecureTCP, gateway.listen.contains(where: { $0.hasPrefix("tcp:") }) {
+                add(gateway.key("listen"), "is TCP in clear text: any user of this host can read and change everything")
+            }
+        }
         if tls != nil {
-            for key in ["transport.unix.allowInsecureTCP", "clients.allowInsecureTCP", "metrics.allowInsecureTCP"]
+            let keys = ["transport.unix.allowInsecureTCP", "clients.allowInsecureTCP", "metrics.allowInsecureTCP"]
+            for key in keys + listeningGateways.map({ $0.key("allowInsecureTCP") })
             where settings.value(key) == .boolean(true) {
                 add(key, "is true: these connections are in clear text over TCP, although the node has certificates")
             }

@@ -42,6 +42,8 @@ package struct NodeConfiguration: Sendable {
     package var machineModule: String
     /// The gateways that run, which are those with a section in the settings.
     package var gateways: [String]
+    /// The settings of those gateways for which the daemon listens.
+    var listeningGateways: [ConfiguredGateway] = []
     package var members: [ConfiguredMember]
     /// Whether to take part in forming the cluster from exactly `members` (rule M9).
     package var bootstrap: Bool
@@ -158,6 +160,11 @@ extension NodeConfiguration {
             given: try settings.list("transport.advertise"), own: own, listening: self.listen)
         clientsAdvertise = AdvertisedAddresses.forClients(
             given: try settings.list("clients.advertise"), listening: clientsListen, members: advertise)
+        for module in registry.modules {
+            if let gateway = try ConfiguredGateway(module, settings, members: advertise) {
+                listeningGateways.append(gateway)
+            }
+        }
 
         do {
             try check(registry)

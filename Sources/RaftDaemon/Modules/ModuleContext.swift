@@ -40,9 +40,13 @@ public struct ModuleContext: Sendable {
     public var node: NodeID { configuration.id }
     /// The addresses at which this node listens for other members (`transport.listen`).
     public var listen: [String] { configuration.listen }
-    /// The maximum number of clients that a gateway may serve at a time. With more, the node could run out of open
-    /// files and stop.
+    /// The maximum number of clients that a gateway with its own sockets may serve at a time. With more, the node could
+    /// run out of open files and stop.
     public var maximumConnections: Int { DescriptorBudget(for: configuration).clients }
+    /// The addresses at which clients reach this gateway (`gateways.NAME.advertise`); empty for other modules.
+    public var gatewayAddresses: [RaftAddress] { gateway?.advertise.compactMap { try? RaftAddress($0) } ?? [] }
+    /// Whether clients reach this gateway with TLS at its TCP addresses; false for other modules.
+    public var gatewayUsesTLS: Bool { configuration.tls != nil && gateway?.allowInsecureTCP == false }
 
     /// Returns the directory of this node's data (`node.data`).
     /// - Throws: An error that names the setting, when it is not given.
@@ -83,6 +87,7 @@ public struct ModuleContext: Sendable {
     ///   even`.
     public func error(_ setting: String, _ message: String) -> any Error { ConfigurationProblem(key(setting), message) }
 
+    var gateway: ConfiguredGateway? { configuration.listeningGateways.first { $0.section == section } }
     private var settings: ConfigurationSettings { configuration.settings }
     private func key(_ setting: String) -> String { "\(section).\(setting)" }
 }

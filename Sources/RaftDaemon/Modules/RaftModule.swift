@@ -110,21 +110,42 @@ public struct RaftModule: Sendable {
         return RaftModule(name, settings: settings, body: .transport(module))
     }
 
-    /// A service for clients with another protocol, such as HTTP. It runs if the configuration has a section for it.
+    /// A server for clients with another protocol, such as HTTP. It runs if the configuration has a section for it.
     ///
-    /// It starts when the node serves, and is asked to stop before the node hands over its leadership. When it fails,
-    /// the daemon stops.
+    /// The daemon listens for it, and adds the settings `listen`, `advertise`, `allowInsecureTCP` and
+    /// `maximumConnections` to its section. It starts when the node serves, and ends before the node hands over its
+    /// leadership.
     /// - Parameters:
     ///   - machine: The type of the state machine that the gateway serves. The configuration must choose such a state
     ///     machine.
-    ///   - make: Returns the service. Its second argument is the state machine, replicated by the cluster.
+    ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
+    ///     settings are read, also by the command `check`.
+    ///   - make: Returns the gateway. Its second argument is the daemon's node.
     public static func gateway<Machine: StateMachine>(
         _ name: String, settings: [ConfigurationKey] = [], machine: Machine.Type,
-        make: @escaping @Sendable (ModuleContext, any Replicated<Machine>) throws -> any Service
+        check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
+        make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Gateway
     ) -> RaftModule {
-        let module = GatewayModule(name: name, machine: machine) { context, raft in
-            try make(context.scoped(to: .gateway, name), raft.machine(machine))
-        }
+        let module = GatewayModule(
+            machine: machine, check: { try check($0.scoped(to: .gateway, name)) },
+            make: .gateway { try make($0, $1.node(machine, named: $0.configuration.machineModule)) })
+        return RaftModule(name, settings: ConfiguredGateway.keys + settings, body: .gateway(module))
+    }
+
+    /// A gateway that opens its own sockets, such as an application of a web framework, or that needs none.
+    ///
+    /// It runs if the section `gateways` has a section for it. The daemon gives it neither TLS nor roles, and it must
+    /// keep to ``ModuleContext/maximumConnections``. When it fails or returns early, the daemon stops.
+    /// - Parameters:
+    ///   - machine: The type of the state machine that it serves.
+    ///   - make: Returns the service. Its second argument is the daemon's node.
+    public static func gatewayService<Machine: StateMachine>(
+        _ name: String, settings: [ConfigurationKey] = [], machine: Machine.Type,
+        make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Service
+    ) -> RaftModule {
+        let module = GatewayModule(
+            machine: machine, check: { _ in },
+            make: .service { try make($0, $1.node(machine, named: $0.configuration.machineModule)) })
         return RaftModule(name, settings: settings, body: .gateway(module))
     }
 
@@ -163,9 +184,16 @@ package struct MachineModule: Sendable {
 }
 
 struct GatewayModule: Sendable {
-    let name: String
+    /// The function that makes a gateway from the context of its module.
+    enum Make: Sendable {
+        /// The daemon listens for the gateway.
+        case gateway(@Sendable (ModuleContext, Raft<AnyStateMachine>) throws -> any Gateway)
+        case service(@Sendable (ModuleContext, Raft<AnyStateMachine>) throws -> any Service)
+    }
+
     let machine: any StateMachine.Type
-    let make: @Sendable (ModuleContext, Raft<AnyStateMachine>) throws -> any Service
+    let check: @Sendable (ModuleContext) throws -> Void
+    let make: Make
 }
 
 package struct StorageModule: Sendable {

@@ -15,7 +15,7 @@ package final class DaemonNode: Service {
     /// The servers of a node, except those for peers and for the client protocol.
     private struct Servers {
         var metrics: MetricsServer?
-        var gateways: [(name: String, service: any Service)] = []
+        var gateways = NodeGateways()
     }
 
     /// The settings in effect. `reload` changes them.
@@ -125,13 +125,12 @@ package final class DaemonNode: Service {
         do {
             try await raftService.clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
-            servers.gateways = try configuration.gateways.map { name in
-                (name, try registry.gateway(name).make(context, raft))
-            }
+            try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)
             servers.metrics = try await serveMetrics(raftService.metrics, of: raft, context: context, threads: threads)
             return DaemonNode(
                 context, raft: raft, service: raftService, servers: servers, reporter: reporter, threads: threads)
         } catch {
+            await servers.gateways.stopListening()
             await raftService.shutdown()
             await threads.end()
             throw error
@@ -195,7 +194,7 @@ package final class DaemonNode: Service {
     /// the node hands over.
     package var services: [ServiceGroupConfiguration.ServiceConfiguration] {
         [.init(service: self)]
-            + servers.gateways.map { name, service in
+            + servers.gateways.services.map { name, service in
                 // If a gateway fails, the other gateways are stopped in order, and the node hands over.
                 .init(
                     service: GatewayService(name: name, service: service, node: self),
@@ -222,6 +221,7 @@ package final class DaemonNode: Service {
 
     /// Closes everything without handing over leadership. Further calls have no effect.
     package func shutdown() async {
+        await servers.gateways.stopListening()
         await servers.metrics?.shutdown()
         await service.shutdown()
         await threads.end()

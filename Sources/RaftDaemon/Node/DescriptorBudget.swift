@@ -35,19 +35,25 @@ struct DescriptorBudget: Hashable, Sendable {
     }
 }
 
+extension DescriptorBudget {
+    /// Returns the number of clients that a setting wants. If the process may not open that many descriptors, returns
+    /// less, and records a notice.
+    func clients(wanted: Int, by key: String, tracer: RaftTracer) -> Int {
+        guard wanted > clients else { return wanted }
+        let message =
+            "is \(wanted), but only \(clients) clients can connect: this process may open \(limit) files "
+            + "and connections, and needs some itself; raise its limit (LimitNOFILE= in the unit, or ulimit -n)"
+        tracer.notice(.configurationHint, "\(key): \(message)", fields: [.reason(message)])
+        return clients
+    }
+}
+
 extension DaemonNode {
-    /// Returns the greatest number of connected clients. This is the number in the settings. If the process may not
-    /// open that many descriptors, it is less, and the node records a notice.
+    /// Returns the greatest number of connected clients of the client protocol.
     static func maximumClients(
         _ configuration: NodeConfiguration, tracer: RaftTracer, budget: DescriptorBudget? = nil
     ) -> Int {
-        let budget = budget ?? DescriptorBudget(for: configuration)
-        let wanted = configuration.clientsMaximumConnections
-        guard wanted > budget.clients else { return wanted }
-        let message =
-            "is \(wanted), but only \(budget.clients) clients can connect: this process may open \(budget.limit) files "
-            + "and connections, and needs some itself; raise its limit (LimitNOFILE= in the unit, or ulimit -n)"
-        tracer.notice(.configurationHint, "clients.maximumConnections: \(message)", fields: [.reason(message)])
-        return budget.clients
+        (budget ?? DescriptorBudget(for: configuration)).clients(
+            wanted: configuration.clientsMaximumConnections, by: "clients.maximumConnections", tracer: tracer)
     }
 }

@@ -6,6 +6,8 @@ import RaftCore
 struct InheritedSockets: Hashable, Sendable {
     var peers: [RaftAddress: Int32] = [:]
     var clients: [RaftAddress: Int32] = [:]
+    /// The sockets of each gateway, by its name.
+    var gateways: [String: [RaftAddress: Int32]] = [:]
 
     /// Matches sockets with the addresses in the node's settings.
     /// - Throws: `ConfigurationError` for a socket that the node would not use. Its clients would wait forever.
@@ -18,9 +20,16 @@ struct InheritedSockets: Hashable, Sendable {
             case "client":
                 try Self.add(socket, at: bound, to: &clients, from: configuration.clientsListen, key: "clients.listen")
             default:
-                throw ConfigurationError(
-                    "the service manager passes socket \(bound) with the name “\(socket.name)”: its unit must have "
-                        + "FileDescriptorName=peer or FileDescriptorName=client")
+                let names = configuration.listeningGateways.map { "gateway-\($0.name)" }
+                guard let position = names.firstIndex(of: socket.name) else {
+                    throw ConfigurationError(
+                        "the service manager passes socket \(bound) with the name “\(socket.name)”: its unit must have "
+                            + (["peer", "client"] + names).map { "FileDescriptorName=\($0)" }.joined(separator: " or "))
+                }
+                let gateway = configuration.listeningGateways[position]
+                try Self.add(
+                    socket, at: bound, to: &gateways[gateway.name, default: [:]], from: gateway.listen,
+                    key: gateway.key("listen"))
             }
             // Child processes must not inherit the socket.
             _ = fcntl(socket.descriptor, F_SETFD, FD_CLOEXEC)

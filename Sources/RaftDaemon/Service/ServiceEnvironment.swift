@@ -6,7 +6,7 @@ package struct ServiceEnvironment: Hashable, Sendable {
     /// A socket that the service manager has opened for this process.
     package struct Socket: Hashable, Sendable {
         package var descriptor: Int32
-        /// The purpose of the socket: `peer` or `client`.
+        /// The purpose of the socket: `peer`, `client` or `gateway-NAME`.
         package var name: String
 
         package init(descriptor: Int32, name: String) {

@@ -161,7 +161,7 @@ extension PackageTemplate {
 
                     static let modules: [RaftModule] = [
                         .machine("keyvalue") { _ in KeyValueMachine() },
-                        .gateway("\(name)", settings: [port], machine: KeyValueMachine.self) { context, machine in
+                        .gatewayService("\(name)", settings: [port], machine: KeyValueMachine.self) { context, machine in
                             \(type)Gateway(
                                 machine, port: try context.integer("port"),
                                 maximumConnections: context.maximumConnections)

@@ -53,7 +53,7 @@ struct GatewayTests {
         let first = ConfigurationKey("first", .integer(in: 1...9), default: 1, summary: "The first command")
         return try ModuleRegistry(modules: [
             .machine("register") { _ in Register() }, .keyValue,
-            .gateway("numbers", settings: [first], machine: Register.self) { [outputs] context, machine in
+            .gatewayService("numbers", settings: [first], machine: Register.self) { [outputs] context, machine in
                 Gateway(machine: machine, first: try context.integer("first"), behavior: behavior, outputs: outputs)
             },
         ])

@@ -1,0 +1,65 @@
+import RaftCore
+import RaftService
+import RaftTLS
+import RaftTracing
+
+/// The settings of a gateway for which the daemon listens.
+struct ConfiguredGateway: Sendable {
+    /// The settings that each such gateway has, beside its own.
+    static let keys = [
+        ConfigurationKey(
+            "listen", .addresses, default: [], summary: "The addresses on which the node listens for the gateway"),
+        ConfigurationKey(
+            "advertise", .addresses, default: [],
+            summary: "The addresses at which clients reach the gateway; if empty, those of listen, in which the host "
+                + "that other members use replaces 0.0.0.0"),
+        ConfigurationKey(
+            "allowInsecureTCP", .boolean, default: false,
+            summary: "Serve the gateway over TCP in clear text, also to other hosts, and also if the node has "
+                + "certificates; everybody who can connect has the role operate"),
+        ConfigurationKey(
+            "maximumConnections", .integer(in: 1...1 << 20), default: 4096,
+            summary: "The maximum number of connections to the gateway; further ones are closed"),
+    ]
+
+    let name: String
+    /// The section of the gateway's settings, such as `gateways.http`.
+    let section: String
+    let listen: [String]
+    /// The addresses that the gateway tells its clients.
+    let advertise: [String]
+    let allowInsecureTCP: Bool
+    let maximumConnections: Int
+
+    /// Reads the settings of a module. Nil unless the daemon listens for it.
+    /// - Parameter members: The addresses at which other members reach the node.
+    init?(_ module: RaftModule, _ settings: ConfigurationSettings, members: [String]) throws(ConfigurationError) {
+        guard case .gateway(let gateway) = module.body, case .gateway = gateway.make,
+            settings.hasSection(module.section)
+        else { return nil }
+        name = module.name
+        section = module.section
+        listen = try settings.list("\(section).listen")
+        advertise = AdvertisedAddresses.forClients(
+            given: try settings.list("\(section).advertise"), listening: listen, members: members)
+        allowInsecureTCP = try settings.boolean("\(section).allowInsecureTCP")
+        maximumConnections = try settings.integer("\(section).maximumConnections")
+    }
+
+    /// Returns the whole name of one of the gateway's settings.
+    func key(_ setting: String) -> String { "\(section).\(setting)" }
+
+    /// Returns the options of the gateway's server. Records a notice if the process may not open enough descriptors.
+    /// - Parameter context: The context of the gateway's module.
+    func serverOptions(
+        for raft: Raft<AnyStateMachine>, _ context: ModuleContext, inherited: [RaftAddress: CInt]
+    ) throws -> GatewayServer.Options {
+        let budget = DescriptorBudget(for: context.configuration)
+        return GatewayServer.Options(
+            name: name, addresses: try listen.map { try RaftAddress($0) }, inherited: inherited,
+            certificates: allowInsecureTCP ? nil : context.certificates, allowInsecureTCP: allowInsecureTCP,
+            maximumConnections: budget.clients(
+                wanted: maximumConnections, by: key("maximumConnections"), tracer: context.tracer),
+            objection: { raft.objection(toClient: $0) }, tracer: context.tracer)
+    }
+}

@@ -1,0 +1,47 @@
+public import NIOCore
+public import RaftCore
+
+/// A server for clients that speak a protocol of their own, such as HTTP. The daemon listens for it.
+///
+/// The daemon opens the sockets, limits the number of connections, and does TLS. The gateway gets each connection as a
+/// `Channel` of SwiftNIO, with the role of its client. See <doc:WritingAGateway>.
+public protocol Gateway: Sendable {
+    /// The protocols that TLS offers with ALPN, the preferred one first, such as `["h2", "http/1.1"]`. Default: none.
+    var applicationProtocols: [String] { get }
+
+    /// Adds the gateway's handlers to the end of the pipeline of a new connection.
+    ///
+    /// The channel is active already, so the handlers get no `channelActive`. They read and write `ByteBuffer`s in
+    /// clear text. On `ChannelShouldQuiesceEvent` they must finish the requests under way, and close the channel.
+    ///
+    /// Called on the event loop of the channel, which the node does not use.
+    /// - Throws: An error to refuse the client. The daemon logs it, and closes the channel.
+    func configure(_ channel: any Channel, for client: GatewayClient) throws
+
+    /// Does the gateway's work in the background. Default: nothing.
+    ///
+    /// It starts when the node serves, and may return at any time. When the daemon stops, its task first gets a
+    /// graceful shutdown, and is cancelled when the last connection has ended.
+    /// - Throws: An error that stops the daemon.
+    func run() async throws
+}
+
+extension Gateway {
+    public var applicationProtocols: [String] { [] }
+    public func run() async throws {}
+}
+
+/// The client of one connection to a gateway.
+public struct GatewayClient: Hashable, Sendable {
+    /// The role in the client's certificate; `operate` without TLS. The gateway must check it for each request.
+    public var role: ClientRole
+    /// The one of ``Gateway/applicationProtocols`` that TLS has chosen. Nil without TLS, and if the client has offered
+    /// none of them.
+    public var applicationProtocol: String?
+
+    /// Creates a client, for example to test a gateway with an `EmbeddedChannel`.
+    public init(role: ClientRole, applicationProtocol: String? = nil) {
+        self.role = role
+        self.applicationProtocol = applicationProtocol
+    }
+}

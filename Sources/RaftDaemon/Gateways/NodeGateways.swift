@@ -1,0 +1,33 @@
+import RaftCore
+import ServiceLifecycle
+
+/// The gateways of a node.
+struct NodeGateways: Sendable {
+    private(set) var services: [(name: String, service: any Service)] = []
+
+    /// Makes the gateways of the settings, and opens their sockets. Their clients wait until the services run.
+    /// - Parameter inherited: The sockets that the service manager has opened, by the name of their gateway.
+    /// - Throws: The error of a module, or `TransportError`. Call `stopListening` then.
+    mutating func open(
+        for raft: Raft<AnyStateMachine>, _ context: ModuleContext, registry: ModuleRegistry,
+        inherited: [String: [RaftAddress: CInt]]
+    ) async throws {
+        for name in context.configuration.gateways {
+            let context = context.scoped(to: .gateway, name)
+            switch try registry.gateway(name).make {
+            case .service(let make): services.append((name, try make(context, raft)))
+            case .gateway(let make):
+                guard let settings = context.gateway else { preconditionFailure("the registry has read the settings") }
+                let options = try settings.serverOptions(for: raft, context, inherited: inherited[name] ?? [:])
+                let server = GatewayServer(try make(context, raft), options)
+                try await server.listen()
+                services.append((name, server))
+            }
+        }
+    }
+
+    /// Closes the sockets of gateways whose services have not run. Idempotent.
+    func stopListening() async {
+        for case (_, let server as GatewayServer) in services { await server.stopListening() }
+    }
+}

@@ -1,0 +1,222 @@
+import Glibc
+import Logging
+import NIOCore
+import RaftTesting
+import Synchronization
+import TestHelpers
+import Testing
+
+@testable import RaftDaemon
+
+@Suite("The daemon listens for gateways", .timeLimit(.minutes(1)))
+struct GatewayServerTests {
+    private struct Failure: Error, CustomStringConvertible { let description = "the test says no" }
+
+    /// Greets with the client's role, and echoes.
+    private struct Echo: Gateway {
+        var applicationProtocols: [String] = []
+        var onConnection: @Sendable (any Channel) throws -> Void = { _ in }
+        var work: @Sendable () async throws -> Void = {}
+
+        func configure(_ channel: any Channel, for client: GatewayClient) throws {
+            try onConnection(channel)
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: "\(client.role)"))
+        }
+
+        func run() async throws { try await work() }
+    }
+
+    private let directory: TemporaryDirectory
+    private let sink = MemorySink()
+    private var path: String { directory.path + "/echo.sock" }
+
+    init() throws { directory = try TemporaryDirectory() }
+
+    private func start(
+        _ gateway: Echo = Echo(), _ settings: [String] = [], sockets: [ServiceEnvironment.Socket] = []
+    ) async throws -> DaemonNode {
+        let registry = try ModuleRegistry(modules: [
+            .machine("register") { _ in Register() }, .gateway("echo", machine: Register.self) { _, _ in gateway },
+        ])
+        let configuration = try load(
+            """
+            node: { id: 1 }
+            storage: { module: memory }
+            members: ["1=unix:\(directory.path)/1.sock"]
+            clients: { drain: 60s }
+            gateways: { echo: { listen: ["unix:\(path)"] } }
+            """, settings: settings, registry: registry)
+        let node = try await DaemonNode.start(
+            configuration: configuration, registry: registry, tracer: RaftTracer(sink: sink, level: .info),
+            service: ServiceEnvironment(sockets: sockets))
+        try await node.raft.bootstrap([1: "unix:\(directory.path)/1.sock"])
+        try await node.raft.wait(for: .role(.leader))
+        return node
+    }
+
+    /// Runs the node and its gateway during `body`, and until a graceful shutdown has ended them.
+    private func run(_ node: DaemonNode, _ body: (ServiceGroup) async throws -> Void) async throws {
+        let group = ServiceGroup(configuration: .init(services: node.services, logger: .init(label: "test")))
+        async let running: Void = group.run()
+        try await body(group)
+        await group.triggerGracefulShutdown()
+        try await running
+    }
+
+    private func connect() async throws -> LineConnection {
+        try await LineConnection(to: SocketAddress(unixDomainSocketPath: path))
+    }
+
+    private func write(_ value: Int, on node: DaemonNode) async throws {
+        #expect(try await node.raft.machine(Register.self).propose(value) == value)
+    }
+
+    @Test("Without TLS, clients on Unix sockets and on loopback have the role operate, and an active channel (N3)")
+    func clearText() async throws {
+        let port = try await freePort()
+        try await run(start(Echo(), ["gateways.echo.listen=unix:\(path),tcp:127.0.0.1:\(port)"])) { _ in
+            for address in [
+                try SocketAddress(unixDomainSocketPath: path), try .init(ipAddress: "127.0.0.1", port: port),
+            ] {
+                let client = try await LineConnection(to: address)
+                client.send("hello")
+                #expect(await client.next() == "operate")
+                #expect(await client.next() == "hello")
+            }
+        }
+    }
+
+    @Test("Clients wait until the gateway runs, and a gateway that blocks its thread does not delay the node")
+    func ownThread() async throws {
+        let gate = Gate()
+        gate.isOpen = false
+        let node = try await start(Echo(onConnection: { _ in gate.pass() }))
+        let early = try await connect()
+        for value in 1...20 { try await write(value, on: node) }
+        #expect(!gate.isHolding)
+        try await run(node) { _ in
+            try await until { gate.isHolding }
+            try await write(21, on: node)
+            gate.isOpen = true
+            #expect(await early.next() == "operate")
+            try await early.channel.close()
+        }
+    }
+
+    @Test("Connections above the limit are closed and logged, and a client that leaves frees its place")
+    func limit() async throws {
+        try await run(start(Echo(), ["gateways.echo.maximumConnections=1"])) { _ in
+            let first = try await connect()
+            #expect(await first.next() == "operate")
+            #expect(try await connect().next() == nil)
+            let message = sink.events(of: .clientRefused).first?.message ?? ""
+            #expect(message.hasSuffix("1 clients are connected already: raise gateways.echo.maximumConnections"))
+            try await first.channel.close()
+            #expect(try await eventually { try await connect().next() == "operate" })
+        }
+    }
+
+    @Test("A client that the gateway refuses is closed and logged")
+    func refusal() async throws {
+        try await run(start(Echo(onConnection: { _ in throw Failure() }))) { _ in
+            let client = try await connect()
+            #expect(await client.next() == nil)
+        }
+        #expect(
+            sink.events(of: .clientRefused).map(\.message) == ["a client of gateway echo was refused: \(Failure())"])
+    }
+
+    @Test("At a shutdown no client can connect, open connections are told, and they can use the node until they end")
+    func drain() async throws {
+        let never = AsyncStream.makeStream(of: Void.self)
+        let steps = AsyncStream.makeStream(of: String.self)
+        let node = try await start(
+            Echo(work: {
+                try await withTaskCancellationHandler {
+                    try await gracefulShutdown()
+                    steps.continuation.yield("told")
+                    for await _ in never.stream {}
+                } onCancel: {
+                    steps.continuation.yield("cancelled")
+                }
+            }))
+        var reached = steps.stream.makeAsyncIterator()
+        try await run(node) { group in
+            let client = try await connect()
+            #expect(await client.next() == "operate")
+            await group.triggerGracefulShutdown()
+            #expect(await client.next() == "goodbye")
+            #expect(await reached.next() == "told")
+            await #expect(throws: (any Error).self) { _ = try await connect() }
+            try await write(1, on: node)
+            client.send("last")
+            #expect(await client.next() == "last")
+            steps.continuation.yield("closing")
+            try await client.channel.close()
+        }
+        #expect(await [reached.next(), reached.next()] == ["closing", "cancelled"])
+    }
+
+    @Test("A connection that takes longer than clients.drain is closed")
+    func slowDrain() async throws {
+        var client: LineConnection?
+        try await run(start(Echo(), ["clients.drain=1ms"])) { _ in
+            client = try await connect()
+            #expect(await client?.next() == "operate")
+        }
+        while await client?.next() != nil {}
+    }
+
+    @Test("If the background work of a gateway fails, the daemon stops, and one line says why")
+    func failure() async throws {
+        let node = try await start(Echo(work: { throw Failure() }))
+        let group = ServiceGroup(configuration: .init(services: node.services, logger: .init(label: "test")))
+        let error = await #expect(throws: DaemonError.self) { try await group.run() }
+        #expect(error?.description == "gateway echo failed, and the daemon stops: the test says no")
+    }
+
+    @Test("A node does not start if its gateway cannot listen, and one that never ran closes the sockets")
+    func listening() async throws {
+        let node = try await start(Echo())
+        #expect(access(path, F_OK) == 0)
+        await node.shutdown()
+        #expect(access(path, F_OK) != 0)
+        await #expect(throws: TransportError.self) {
+            try await start(Echo(), ["gateways.echo.listen=unix:\(path),unix:/nowhere/echo.sock"])
+        }
+        #expect(access(path, F_OK) != 0)
+        // swift-nio-ssl would trap at the first client.
+        await #expect(throws: TransportError.self) {
+            try await start(Echo(applicationProtocols: [String(repeating: "x", count: 256)]))
+        }
+    }
+
+    @Test("A gateway takes the socket that a service manager passes under its name")
+    func inherited() async throws {
+        let socket = try listeningSocket(at: path)
+        defer { close(socket) }
+        let error = await #expect(throws: ConfigurationError.self) {
+            try await start(sockets: [.init(descriptor: socket, name: "echo")])
+        }
+        #expect(error?.description.hasSuffix("or FileDescriptorName=gateway-echo") == true)
+        let early = try await connect()
+        try await run(start(sockets: [.init(descriptor: dup(socket), name: "gateway-echo")])) { _ in
+            #expect(await early.next() == "operate")
+            try await early.channel.close()
+        }
+    }
+
+    @Test("The conformance suite finds a gateway that does not end an idle connection")
+    func idleConnection() async throws {
+        var suite = GatewayConformance(
+            Register(), command: { _ in 1 },
+            gateway: { endpoint, _ in try GatewayServer(Echo(), listeningOn: "tcp:127.0.0.1:\(endpoint.port)") },
+            client: { endpoint, _ in
+                let client = try await LineConnection(to: .init(ipAddress: "127.0.0.1", port: Int(endpoint.port)))
+                _ = await client.next()
+                return .notDone
+            })
+        suite.timeout = .seconds(1)
+        #expect(await suite.check(only: ["shutdown"]).failures.map(\.property) == [.gatewayShutdown])
+    }
+}

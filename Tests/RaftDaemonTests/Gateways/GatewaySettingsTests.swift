@@ -1,0 +1,74 @@
+import NIOCore
+import TestHelpers
+import Testing
+
+@testable import RaftDaemon
+
+@Suite("The settings of gateways")
+struct GatewaySettingsTests {
+    private struct Idle: Gateway {
+        func configure(_ channel: any Channel, for client: GatewayClient) {}
+    }
+
+    private func configuration(_ gateways: String) throws -> NodeConfiguration {
+        let size = ConfigurationKey("size", .integer(in: 1...9), default: 2, summary: "An even number")
+        let registry = try ModuleRegistry(modules: [
+            .machine("register") { _ in Register() }, .gateway("a", machine: Register.self) { _, _ in Idle() },
+            .gateway("b", settings: [size], machine: Register.self) { context in
+                guard try context.integer("size").isMultiple(of: 2) else { throw context.error("size", "must be even") }
+            } make: { _, _ in
+                Idle()
+            },
+        ])
+        return try load(
+            """
+            node: { id: 1, data: /d }
+            transport: { unix: { allowInsecureTCP: true } }
+            members: ["1=tcp:10.0.0.1:7101"]
+            clients: { listen: ["unix:/c"] }
+            gateways: { \(gateways) }
+            """, registry: registry)
+    }
+
+    @Test(
+        "A mistake is found before the node starts, and the error names the setting (N3)",
+        arguments: [
+            ("a: {}", "gateways.a.listen", "is empty"),
+            ("a: { listen: ['tcp:0.0.0.0:80'] }", "gateways.a.listen", "or set gateways.a.allowInsecureTCP"),
+            ("a: { listen: ['tcp:127.example.org:80'] }", "gateways.a.listen", "anybody on the network"),
+            ("a: { listen: ['unix:/c'] }", "gateways.a.listen", "is the address for clients"),
+            ("a: { listen: ['unix:/g'] }, b: { listen: ['unix:/g'] }", "gateways.b.listen", "address for gateway a"),
+            ("a: { listen: ['unix:/g'], advertise: ['tcp:0.0.0.0:80'] }", "gateways.a.advertise", "wildcard"),
+            ("b: { listen: ['unix:/g'], size: 3 }", "gateways.b.size", "must be even"),
+        ])
+    func mistakes(gateways: String, key: String, message: String) {
+        let error = #expect(throws: ConfigurationError.self) { try configuration(gateways) }
+        #expect(error?.key == key && error?.message.contains(message) == true, "\(error as Any)")
+    }
+
+    @Test("A gateway learns the addresses at which its clients reach it")
+    func addresses() throws {
+        let configuration = try configuration(
+            "a: { listen: ['tcp:0.0.0.0:80'], allowInsecureTCP: true }, "
+                + "b: { listen: ['tcp:[::1]:81'], advertise: ['tcp:raft.example.org:443'] }")
+        let contexts = ["a", "b"].map { ModuleContext(configuration: configuration).scoped(to: .gateway, $0) }
+        #expect(
+            contexts.map { $0.gatewayAddresses.map(\.description) } == [
+                ["tcp:10.0.0.1:80"], ["tcp:raft.example.org:443"],
+            ])
+        #expect(contexts.allSatisfy { !$0.gatewayUsesTLS })
+        let hints = configuration.hints.filter { $0.key?.hasPrefix("gateways") == true }
+        #expect(hints.map(\.key) == ["gateways.b.listen"] && hints[0].message.contains("any user of this host"))
+    }
+
+    @Test("The guide has the current table")
+    func guide() throws {
+        let keys = ConfiguredGateway.keys.map { key in
+            var key = key
+            key.name = "gateways.NAME.\(key.name)"
+            return key
+        }
+        try GeneratedText(section: "gateway keys", of: "Sources/RaftDaemon/Documentation.docc/Operating.md")
+            .expect(ConfigurationTable(daemon: "raftd", keys, sections: []).markdown)
+    }
+}
