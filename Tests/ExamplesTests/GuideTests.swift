@@ -79,7 +79,7 @@ struct GuideTests {
     @Test(
         "Writing a gateway and Writing a trace sink show what the command new writes",
         arguments: [
-            (PackageTemplate.Kind.gateway, "lines", "RaftDaemon/Documentation.docc/WritingAGateway", 4),
+            (PackageTemplate.Kind.gateway, "lines", "RaftDaemon/Documentation.docc/WritingAGateway", 5),
             (PackageTemplate.Kind.sink, "event-file", "RaftTracing/Documentation.docc/WritingATraceSink", 3),
         ])
     func templates(kind: PackageTemplate.Kind, name: String, guide: String, count: Int) throws {

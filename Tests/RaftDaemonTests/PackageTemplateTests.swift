@@ -47,10 +47,7 @@ struct PackageTemplateTests {
                     MemorySink()
                 }
             case .gateway:
-                .gatewayService(
-                    "word-counter", settings: [ConfigurationKey("port", .integer(in: 1...65535), summary: "A port")],
-                    machine: Register.self
-                ) { _, _ in preconditionFailure("nothing is started") }
+                .gateway("word-counter", machine: Register.self) { _, _ in preconditionFailure("nothing is started") }
             }
         let first: RaftModule = kind == .gateway ? .machine("register") { _ in Register() } : .keyValue
         let registry = try ModuleRegistry(modules: [first, other])

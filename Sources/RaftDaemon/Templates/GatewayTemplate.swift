@@ -11,93 +11,97 @@ extension PackageTemplate {
             ],
             source: """
                 import NIOCore
-                import NIOPosix
                 import RaftDaemon
                 import RaftKeyValue
 
-                /// Serves the key-value state machine to programs on this host that send lines of text: `SET KEY VALUE`
-                /// and `GET KEY`.
-                public struct \(type)Gateway: Service {
-                    private let machine: any Replicated<KeyValueMachine>
-                    private let port: Int
-                    private let maximumConnections: Int
+                /// Serves keys and values to programs that send lines of text: `SET KEY VALUE` and `GET KEY`.
+                public struct \(type)Gateway: Gateway {
+                    private let store: KeyValueStore
 
-                    /// - Parameters:
-                    ///   - machine: The replicated state machine, as the daemon gives it to its gateways.
-                    ///   - maximumConnections: The maximum number of clients at a time.
-                    public init(_ machine: any Replicated<KeyValueMachine>, port: Int, maximumConnections: Int) {
-                        self.machine = machine
-                        self.port = port
-                        self.maximumConnections = maximumConnections
-                    }
+                    /// - Parameter node: The node, as the daemon gives it to its gateways.
+                    public init(_ node: any RaftNode<KeyValueMachine>) { store = KeyValueStore(node) }
 
-                    /// Serves until the daemon is to stop.
-                    public func run() async throws {
-                        let server = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton.next())
-                            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                            .bind(host: "127.0.0.1", port: port) { channel in
-                                channel.eventLoop.makeCompletedFuture {
-                                    let connection = try NIOAsyncChannel<ByteBuffer, ByteBuffer>(
-                                        wrappingChannelSynchronously: channel)
-                                    // NIO needs each connection until it is closed, also if the server drops it.
-                                    channel.closeFuture.whenComplete { _ in withExtendedLifetime(connection) {} }
-                                    return connection
-                                }
-                            }
-                        try await withGracefulShutdownHandler {
-                            try await server.executeThenClose { connections in
-                                try await withThrowingTaskGroup(of: Void.self) { group in
-                                    var count = 0
-                                    // A closed server still gives the accepted connections. Each must be served.
-                                    for try await connection in connections {
-                                        // At the limit, further clients wait until another one has left.
-                                        if count < maximumConnections { count += 1 } else { _ = try await group.next() }
-                                        // An error ends this connection only.
-                                        group.addTask { try? await serve(connection) }
-                                    }
-                                }
-                            }
-                        } onGracefulShutdown: {
-                            server.channel.close(promise: nil)
-                        }
-                    }
-
-                    private func serve(_ connection: NIOAsyncChannel<ByteBuffer, ByteBuffer>) async throws {
-                        try await connection.executeThenClose { input, output in
-                            var received = ByteBuffer()
-                            for try await bytes in input.cancelOnGracefulShutdown() {
-                                // Frees the lines that were answered.
-                                received.discardReadBytes()
-                                received.writeImmutableBuffer(bytes)
-                                while let end = received.readableBytesView.firstIndex(of: UInt8(ascii: "\\n")) {
-                                    let line = received.readString(length: end - received.readerIndex) ?? ""
-                                    received.moveReaderIndex(forwardBy: 1)
-                                    try await output.write(ByteBuffer(string: await answer(line) + "\\n"))
-                                }
-                                // No valid line is that long: the client speaks another protocol.
-                                guard received.readableBytes < 1 << 20 else { return }
-                            }
-                        }
+                    /// Sets up the connection of a new client.
+                    public func configure(_ channel: any Channel, for client: GatewayClient) throws {
+                        // A client may close its sending side, and still wait for answers.
+                        try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
+                        let handler = LineHandler { line in await answer(line, as: client.role) }
+                        try channel.pipeline.syncOperations.addHandler(handler)
                     }
 
                     /// Returns the answer to a line.
-                    private func answer(_ line: String) async -> String {
-                        let words = line.split(separator: " ", maxSplits: 2).map { Array($0.utf8) }
-                        do throws(RaftError) {
+                    private func answer(_ line: String, as role: ClientRole) async -> String {
+                        let words = line.split(separator: " ", maxSplits: 2).map(String.init)
+                        do {
                             switch (words.first, words.count) {
-                            case (Array("SET".utf8), 3):
-                                _ = try await machine.propose(.put(key: words[1], value: words[2]))
+                            case ("SET", 3):
+                                guard role >= .write else { return "ERROR this needs the role write" }
+                                try await store.put(words[1], words[2])
                                 return "OK"
-                            case (Array("GET".utf8), 2):
-                                let answer = try await machine.query(.get(key: words[1]))
-                                guard let value = answer.value else { return "NONE" }
-                                return String(decoding: value, as: UTF8.self)
+                            case ("GET", 2):
+                                guard let item = try await store.get(words[1]) else { return "NONE" }
+                                // Other clients can store any bytes, but an answer must be one line.
+                                guard !item.value.contains(10) else { return "ERROR the value has several lines" }
+                                return "VALUE " + String(decoding: item.value, as: UTF8.self)
                             default: return "ERROR write SET KEY VALUE or GET KEY"
                             }
-                        } catch {
+                        } catch let error as RaftError where error.outcome == .unknown {
                             // The client must not repeat a command that may have been applied.
-                            return (error.outcome == .unknown ? "UNKNOWN " : "ERROR ") + error.message
+                            return "UNKNOWN \\(error.message)"
+                        } catch {
+                            return "ERROR \\(error)"
                         }
+                    }
+                }
+
+                /// Answers the lines of one connection, one at a time.
+                private final class LineHandler: ChannelDuplexHandler {
+                    typealias InboundIn = ByteBuffer
+                    typealias OutboundIn = ByteBuffer
+
+                    private let answer: @Sendable (String) async -> String
+                    private var received = ByteBuffer()
+                    private var isAnswering = false
+                    private var isEnding = false
+
+                    init(answer: @escaping @Sendable (String) async -> String) { self.answer = answer }
+
+                    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+                        received.writeImmutableBuffer(unwrapInboundIn(data))
+                        answerNextLine(context)
+                    }
+
+                    /// Reads nothing while an answer is under way, so that a client cannot fill the memory.
+                    func read(context: ChannelHandlerContext) {
+                        if !isAnswering { context.read() }
+                    }
+
+                    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+                        let hasSentAll = event as? ChannelEvent == .inputClosed
+                        guard event is ChannelShouldQuiesceEvent || hasSentAll else { return }
+                        isEnding = true
+                        answerNextLine(context)
+                    }
+
+                    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+
+                    private func answerNextLine(_ context: ChannelHandlerContext) {
+                        guard !isAnswering, context.channel.isActive else { return }
+                        guard let end = received.readableBytesView.firstIndex(of: UInt8(ascii: "\\n")) else {
+                            received.discardReadBytes()
+                            // No valid line is that long: the client speaks another protocol.
+                            let isTooLong = received.readableBytes > 1 << 20
+                            return isEnding || isTooLong ? context.close(promise: nil) : context.read()
+                        }
+                        let line = received.readString(length: end - received.readerIndex) ?? ""
+                        received.moveReaderIndex(forwardBy: 1)
+                        isAnswering = true
+                        context.eventLoop.makeFutureWithTask { [answer] in await answer(line) }.assumeIsolated()
+                            .flatMap { context.writeAndFlush(NIOAny(ByteBuffer(string: $0 + "\\n"))) }
+                            .whenComplete { _ in
+                                self.isAnswering = false
+                                self.answerNextLine(context)
+                            }
                     }
                 }
 
@@ -105,6 +109,7 @@ extension PackageTemplate {
             test: """
                 import NIOCore
                 import NIOPosix
+                import RaftDaemon
                 import RaftKeyValue
                 import RaftTesting
                 import Testing
@@ -118,12 +123,13 @@ extension PackageTemplate {
                             let number = Int.random(in: 1...99, using: &random)
                             return .put(key: Array("key\\(number)".utf8), value: Array("value \\(number)".utf8))
                         },
-                        gateway: { endpoint, cluster in
-                            \(type)Gateway(cluster, port: Int(endpoint.port), maximumConnections: 10)
+                        gateway: { endpoint, cluster, role in
+                            let address = "tcp:127.0.0.1:\\(endpoint.port)"
+                            return try GatewayServer(\(type)Gateway(cluster), listeningOn: address, role: role)
                         },
                         client: { endpoint, command in
-                            guard case .put(let key, let value) = command else { return .notDone }
-                            let line = String(decoding: Array("SET ".utf8) + key + [32] + value, as: UTF8.self)
+                            guard case .put(let put) = command else { return .notDone }
+                            let line = String(decoding: Array("SET ".utf8) + put.key + [32] + put.value, as: UTF8.self)
                             let answer = try await send(line, port: Int(endpoint.port))
                             return answer == "OK" ? .done(nil) : answer.hasPrefix("UNKNOWN") ? .unknown : .notDone
                         })
@@ -156,21 +162,14 @@ extension PackageTemplate {
 
                 /// A node of a cluster that keeps keys and values, and serves them through a `\(type)Gateway`.
                 @main struct \(type)Daemon: Daemon {
-                    static let port = ConfigurationKey(
-                        "port", .integer(in: 1...65535), default: 7300, summary: "The TCP port on this host")
-
                     static let modules: [RaftModule] = [
                         .machine("keyvalue") { _ in KeyValueMachine() },
-                        .gatewayService("\(name)", settings: [port], machine: KeyValueMachine.self) { context, machine in
-                            \(type)Gateway(
-                                machine, port: try context.integer("port"),
-                                maximumConnections: context.maximumConnections)
-                        },
+                        .gateway("\(name)", machine: KeyValueMachine.self) { _, node in \(type)Gateway(node) },
                     ]
                 }
 
                 """,
-            configuration: "gateways: { \(name): { port: 7300 } }\n",
+            configuration: "gateways: { \(name): { listen: [\"tcp:127.0.0.1:7300\"] } }\n",
             commands: "printf 'SET greeting hello\\nGET greeting\\n' | nc -q 1 127.0.0.1 7300")
     }
 }
