@@ -66,7 +66,7 @@ let sources: [Target] = [
         "RaftService",
         core + sockets + [
             "RaftMetricsExport", "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
-            metrics, lifecycle, signals, logging,
+            deque, metrics, lifecycle, signals, logging,
         ]),
     module(
         "RaftDaemon",

@@ -189,19 +189,9 @@ public final class RaftService<Machine: StateMachine>: Service {
 
     /// Returns when the state machine has halted; with nil if the node or the task ends before.
     private func waitForHalt() async -> End? {
-        while true {
-            do throws(RaftError) {
-                // No entry has this index, so only an error ends the wait. Watching the status would cost each write.
-                _ = try await raft.waitForApplied(after: LogIndex(maximumWireValue))
-            } catch  where error.code == .removed {
-                guard await raft.leadership.contains(where: { $0.role != .removed }) else { return nil }
-            } catch {
-                guard error.code == .halted else { return nil }
-                let status = await raft.status()
-                let place = status.halt.map { " before entry \($0.index): \($0.reason)" } ?? ""
-                return .failed(RaftError(.halted, "the state machine of node \(status.node) has halted\(place)"))
-            }
-        }
+        guard let halt = await raft.waitForHalt() else { return nil }
+        let place = "before entry \(halt.index): \(halt.reason)"
+        return .failed(RaftError(.halted, "the state machine of node \(raft.host.node) has halted \(place)"))
     }
 
     private func publish(to backend: any MetricsFactory, every interval: Duration) async {

@@ -267,17 +267,4 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
             Task { self.state.withLock { hub.serve($0.machine) } }
         }
     }
-
-    public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
-        while true {
-            let (applied, failure) = state.withLock { ($0.applied, $0.failure) }
-            if let failure { throw failure }
-            if applied > index { return applied }
-            do {
-                try await Task.sleep(for: .milliseconds(1))
-            } catch {
-                throw RaftError(.cancelled, "the task that waited was cancelled")
-            }
-        }
-    }
 }

@@ -43,10 +43,7 @@ struct ClientMachineTests {
                     return answer
                 case .query(let query, _):
                     return ClientResponse(Self.answer { .bytes(try state.machine.answer(query)) })
-                default:
-                    var status = Samples.status
-                    status.appliedIndex = state.applied
-                    return ClientResponse(.status(status))
+                default: return ClientResponse(.status(Samples.status))
                 }
             }
         }
@@ -97,20 +94,6 @@ struct ClientMachineTests {
             let outcomes = try await counter.propose(batch: [1, -1, 2])
             #expect(outcomes.map { try? $0.get() } == [1, nil, 3])
             #expect(try await counter.query("total", .linearizable) == 3)
-        }
-    }
-
-    @Test("A wait for the applied index returns when the node has applied a later entry, and ends with its task")
-    func waiting() async throws {
-        try await withClient { client in
-            let counter = client.machine(Counter.self)
-            async let seen = counter.waitForApplied(after: 2)
-            _ = try await counter.propose(batch: [1, 1])
-            #expect(try await seen == 3)
-            let cancelled = Task { try await counter.waitForApplied(after: 1000) }
-            cancelled.cancel()
-            let error = await #expect(throws: RaftError.self) { try await cancelled.value }
-            #expect(error?.code == .cancelled)
         }
     }
 }

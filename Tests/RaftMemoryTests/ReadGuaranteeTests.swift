@@ -14,7 +14,7 @@ struct ReadGuaranteeTests {
         for id in cluster.ids {
             let node = try #require(cluster.nodes[id])
             // It is a member now, but may lack the last entries.
-            _ = try await node.waitForApplied(after: .zero)
+            try await node.wait(for: .applied(1))
             for guarantee in [.linearizable, .lease, .follower, .stale(atMost: .seconds(60))] as [ReadGuarantee] {
                 #expect(try await node.read(guarantee) { $0.values.count } == 20)
             }

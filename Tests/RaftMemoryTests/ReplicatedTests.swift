@@ -88,7 +88,7 @@ struct ReplicatedTests {
         }
         try await nodes[0].bootstrap([1: "memory:1", 2: "memory:2", 3: "memory:3"])
         // Each node knows that it is a member.
-        for node in nodes { _ = try await node.waitForApplied(after: .zero) }
+        for node in nodes { try await node.wait(for: .applied(1)) }
         return nodes
     }
 
@@ -97,6 +97,8 @@ struct ReplicatedTests {
         #expect(try await counter.propose(5) == total + 5)
         #expect(try await counter.query("total", .stale) == total + 5, "a node reads its own write")
         #expect(try await counter.query("total") == total + 5)
+        var totals = counter.stream("total").makeAsyncIterator()
+        #expect(try await totals.next() == total + 5)
 
         let outcomes = try await counter.propose(batch: [1, -1, 2])
         #expect(outcomes.count == 3)
@@ -113,6 +115,10 @@ struct ReplicatedTests {
         #expect(unencodable?.code == .refused && unencodable?.outcome == .rejected)
         #expect(try await counter.propose(batch: []).isEmpty)
         #expect(try await counter.query("total") == total + 8)
+
+        #expect(try await totals.next() == total + 8, "a slow reader gets the latest answer")
+        let ended = await #expect(throws: RaftError.self) { for try await _ in counter.stream("") {} }
+        #expect(ended?.refusal(as: Mistake.self) == .emptyQuestion)
     }
 
     @Test("Commands, batches and queries work alike on a typed node and on an encoded one (W1, C7)")
@@ -153,55 +159,11 @@ struct ReplicatedTests {
                     }
                 }
             }
-            let first = others[0]
-            var index = LogIndex.zero
-            while try await first.query("total", .stale) < 50 { index = try await first.waitForApplied(after: index) }
+            _ = try await others[0].stream("total").first { $0 >= 50 }
             await leader?.shutdown()
             try await group.waitForAll()
         }
         for node in others { #expect(try await node.query("total") == others.count * 200) }
         for node in others { await node.shutdown() }
-    }
-
-    @Test("A wait for the applied index returns once a later entry is applied, or at once if one was")
-    func waiting() async throws {
-        let node = try await start(Counter())
-        let before = await node.status().appliedIndex
-        async let seen = node.waitForApplied(after: before)
-        _ = try await node.propose(1)
-        #expect(try await seen == before.next)
-        #expect(try await node.waitForApplied(after: .zero) == before.next)
-        await node.shutdown()
-    }
-
-    @Test("A wait for the applied index ends with its task, and with the node")
-    func ended() async throws {
-        let node = try await start(Counter())
-        let cancelled = Task { try await node.waitForApplied(after: 1000) }
-        cancelled.cancel()
-        let cancellation = await #expect(throws: RaftError.self) { try await cancelled.value }
-        #expect(cancellation?.code == .cancelled)
-
-        let waiting = Task { try await node.waitForApplied(after: 1000) }
-        await node.shutdown()
-        let end = await #expect(throws: RaftError.self) { try await waiting.value }
-        #expect(end?.code == .stopped)
-        let late = await #expect(throws: RaftError.self) { try await node.waitForApplied(after: .zero) }
-        #expect(late?.code == .stopped)
-    }
-
-    @Test("A wait for the applied index ends when the state machine halts (C11)")
-    func failed() async throws {
-        struct Broken: Error {}
-        struct Fragile: StateMachine {
-            var isInline: Bool { true }
-            mutating func apply(_ command: Int) throws -> Int { throw Broken() }
-        }
-        let node = try await start(Fragile())
-        let waiting = Task { try await node.waitForApplied(after: 1000) }
-        await #expect(throws: RaftError.self) { try await node.propose(1) }
-        let end = await #expect(throws: RaftError.self) { try await waiting.value }
-        #expect(end?.code == .halted)
-        await node.shutdown()
     }
 }

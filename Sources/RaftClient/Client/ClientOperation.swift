@@ -36,6 +36,8 @@ final class ClientOperation {
     private let router: ClientRouter
     private let timeout: Duration
     private let completion: ClientConnection.Completion
+    /// A callback for the connection on which the call has succeeded. It comes before the completion.
+    var answeredBy: ((ClientConnection, ClientRoute) -> Void)?
     private var phase = Phase.waiting
     private var timers: [Scheduled<Void>] = []
     private var attemptTimer: Scheduled<Void>?
@@ -152,6 +154,7 @@ final class ClientOperation {
                 connection.lastSuccess = .now()
                 confirm(route)
                 if let offer = response.backup { router.offered(offer.snapshot.id, at: route) }
+                answeredBy?(connection, route)
                 finish(.success(response))
             case .failure(let error): failed(error, at: route, connection.server)
             }
@@ -185,7 +188,7 @@ final class ClientOperation {
             noLeader = [.notLeader, .unconfirmed, .halted].contains(error.code) && error.leader == nil ? error : nil
             if route.isRelayed { relayError = error } else if error.leader == nil { relayError = nil }
         }
-        if case .query = request.kind, error.code == .connectionLost, error.outcome == .unknown {
+        if request.isQuery, error.code == .connectionLost, error.outcome == .unknown {
             lostAnswers += 1
             // The query may have crashed both nodes, and must not crash all of them in turn.
             guard lostAnswers < 2 else {

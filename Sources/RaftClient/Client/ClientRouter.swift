@@ -24,6 +24,7 @@ final class ClientRouter {
     let endpoints: ClientEndpoints
     let options: RaftClientOptions
     let eventLoop: any EventLoop
+    let streams = OpenStreams()
     /// The certificates for connections over TCP, or why they cannot be used. Nil for clear text.
     private let certificates: Result<Certificates, RaftError>?
     private var links: [ClientRoute: Link] = [:]
@@ -52,6 +53,7 @@ final class ClientRouter {
 
     func start(
         _ id: UInt64, _ request: ClientRequest, timeout: Duration? = nil,
+        answeredBy: ((ClientConnection, ClientRoute) -> Void)? = nil,
         completion: @escaping ClientConnection.Completion
     ) {
         guard !isClosed else {
@@ -66,6 +68,7 @@ final class ClientRouter {
             self?.operations[id] = nil
             completion(result)
         }
+        operation.answeredBy = answeredBy
         operations[id] = operation
         operation.start()
     }
@@ -75,6 +78,7 @@ final class ClientRouter {
     func close() {
         isClosed = true
         endpoints.close()
+        streams.close()
         for operation in operations.sorted(by: { $0.key < $1.key }) {
             operation.value.giveUp(.closed, "the client was closed")
         }

@@ -88,10 +88,7 @@ public final class RaftClient: Sendable {
         }
     }
 
-    deinit {
-        // After `close`, the event loop may no longer exist.
-        if !isClosed.load(ordering: .relaxed) { eventLoop.execute { [router] in router.value.close() } }
-    }
+    deinit { withRouter { $0.close() } }
 
     // MARK: The state machine
 
@@ -132,17 +129,9 @@ public final class RaftClient: Sendable {
         try await perform(.translate(bytes, translation)) { $0.bytes }
     }
 
-    /// Returns the applied index of a node as soon as it is above `index`.
-    ///
-    /// The client polls the node, with the pauses set in its options.
-    public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
-        var pause = options.pause
-        while true {
-            let applied = try await status().appliedIndex
-            if applied > index { return applied }
-            do { try await Task.sleep(for: pause) } catch { throw RaftError(.cancelled, "the wait was cancelled") }
-            pause = min(pause * 2, options.maximumPause)
-        }
+    /// Returns an estimate of the log's time, from a member that is in contact with the leader (rule K3).
+    public func logTime() async throws(RaftError) -> Duration {
+        try await perform(.logTime(.stale(atMost: options.attemptTimeout))) { $0.time }
     }
 
     // MARK: Nodes
@@ -201,6 +190,17 @@ public final class RaftClient: Sendable {
         }
     }
 
+    /// Returns a new number for a call or a stream.
+    func makeID() -> UInt64 { nextID.wrappingAdd(1, ordering: .relaxed).oldValue }
+
+    /// Runs `body` on the event loop. Returns false instead after `close`, when the event loop may no longer exist.
+    @discardableResult
+    func withRouter(_ body: @escaping @Sendable (ClientRouter) -> Void) -> Bool {
+        guard !isClosed.load(ordering: .relaxed) else { return false }
+        eventLoop.execute { [router] in body(router.value) }
+        return true
+    }
+
     func perform<Value>(
         _ request: ClientRequest, timeout: Duration? = nil, _ value: (ClientResponse) -> Value?
     ) async throws(RaftError) -> Value {
@@ -231,7 +231,7 @@ public final class RaftClient: Sendable {
     private func send(
         _ request: ClientRequest, _ timeout: Duration?
     ) async -> Result<ClientResponse, RaftError> {
-        let id = nextID.wrappingAdd(1, ordering: .relaxed).oldValue
+        let id = makeID()
         let cancellation = CancellationFlag()
         return await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in

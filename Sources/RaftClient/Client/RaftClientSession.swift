@@ -60,15 +60,13 @@ public final class RaftClientSession: Replicated {
         try await client.query(query, guarantee)
     }
 
-    /// Returns the encoded answers to an encoded query, now and after the changes that concern it.
+    /// Returns the encoded answers to an encoded query. See ``RaftClient/stream(_:_:)``.
     public func stream(_ query: [UInt8], _ guarantee: ReadGuarantee) -> RaftStream<[UInt8]> {
-        RaftStream(failingWith: RaftError(.notSupported, "the client protocol has no streams yet"))
+        client.stream(query, guarantee)
     }
 
-    /// Returns the applied index of a node as soon as it is above `index`. See ``RaftClient/waitForApplied(after:)``.
-    public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
-        try await client.waitForApplied(after: index)
-    }
+    /// Returns an estimate of the log's time. See ``RaftClient/logTime()``.
+    public func logTime() async throws(RaftError) -> Duration { try await client.logTime() }
 
     /// Proposes an encoded command, which is applied exactly once.
     /// - Returns: The encoded output, and the index in the log, or nil if the node does not report it.

@@ -83,12 +83,23 @@ final class ClientChannelHandler: ChannelInboundHandler {
             return nil
         }
         let id = nextID
-        nextID += 1
         calls[id] = Call(completion: completion)
-        queue.append((id, request, size))
+        enqueue(request, size: size)
+        return id
+    }
+
+    /// Sends a request whose answer is not needed, if the connection can take it.
+    func send(_ request: ClientRequest) {
+        guard case .open = phase, queuedBytes <= options.maximumQueuedBytes else { return }
+        enqueue(request, size: request.estimatedSize)
+    }
+
+    /// Gives the request the number `nextID`.
+    private func enqueue(_ request: ClientRequest, size: Int) {
+        queue.append((nextID, request, size))
+        nextID += 1
         queuedBytes += size
         scheduleFlush()
-        return id
     }
 
     /// - Returns: Whether the request, or a part of it, was sent.
@@ -205,7 +216,11 @@ final class ClientChannelHandler: ChannelInboundHandler {
         case .response(let id, let response):
             guard case .open = phase else { return refuseFrame() }
             // The call is missing if it was forgotten.
-            guard let call = calls.removeValue(forKey: id) else { return }
+            guard let call = calls.removeValue(forKey: id) else {
+                // The node may have opened a stream for it, which would stay without a reader.
+                if let part = response.streamPart { send(ClientRequest(.closeStream(part.stream))) }
+                return
+            }
             if case .error(let error) = response.kind {
                 call.completion(.failure(error))
             } else {

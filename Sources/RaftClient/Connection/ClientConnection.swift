@@ -85,6 +85,9 @@ package final class ClientConnection {
         handler.call(request, completion)
     }
 
+    /// Sends a request whose answer is not needed, if the connection can take it.
+    func send(_ request: ClientRequest) { handler.send(request) }
+
     /// Drops a call, so that its completion is never called.
     /// - Returns: Whether the request, or a part of it, was sent.
     @discardableResult

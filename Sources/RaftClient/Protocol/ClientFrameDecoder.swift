@@ -108,10 +108,17 @@ package struct ClientFrameDecoder {
         case ClientProtocol.Kind.propose:
             request = .propose([UInt8](try reader.readRaw(reader.remaining)))
         case ClientProtocol.Kind.query:
-            let consistency: UInt8 = try reader.read()
-            let age: UInt64 = consistency == ReadConsistency.bounded ? try reader.read() : 0
-            request = .query(
-                [UInt8](try reader.readRaw(reader.remaining)), ReadConsistency(rawValue: consistency, atMost: age))
+            let consistency = try consistency(&reader)
+            request = .query([UInt8](try reader.readRaw(reader.remaining)), consistency)
+        case ClientProtocol.Kind.logTime: request = .logTime(try consistency(&reader))
+        case ClientProtocol.Kind.openStream:
+            let consistency = try consistency(&reader)
+            request = .openStream([UInt8](try reader.readRaw(reader.remaining)), consistency)
+        case ClientProtocol.Kind.nextStreamPart: request = .nextStreamPart(try reader.read())
+        case ClientProtocol.Kind.streamProgress:
+            let stream: UInt64 = try reader.read()
+            request = .streamProgress(stream == 0 ? nil : stream)
+        case ClientProtocol.Kind.closeStream: request = .closeStream(try reader.read())
         case ClientProtocol.Kind.status:
             request = .status
         case ClientProtocol.Kind.members:
@@ -154,6 +161,11 @@ package struct ClientFrameDecoder {
         }
         try reader.finish()
         return .request(id, ClientRequest(request, trace: trace))
+    }
+
+    private static func consistency(_ reader: inout ByteReader) throws(WireError) -> ReadConsistency {
+        let kind: UInt8 = try reader.read()
+        return ReadConsistency(rawValue: kind, atMost: kind == ReadConsistency.bounded ? try reader.read() : 0)
     }
 
     private static func founders(_ reader: inout ByteReader) throws(WireError) -> [ClientRequest.Founder] {
@@ -201,6 +213,8 @@ package struct ClientFrameDecoder {
             let next: UInt64 = try reader.read()
             response = .recording(
                 RecordingPart(next: next == 0 ? nil : next, bytes: [UInt8](try reader.readRaw(reader.remaining))))
+        case ClientProtocol.Kind.time: response = .time(try reader.read())
+        case ClientProtocol.Kind.streamPart: response = .streamPart(try RemoteStreamPart.decode(&reader))
         case ClientProtocol.Kind.leads:
             response = .leads(NodeID(try reader.read()))
         case ClientProtocol.Kind.formed:

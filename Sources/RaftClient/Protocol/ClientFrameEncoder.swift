@@ -41,15 +41,22 @@ package enum ClientFrameEncoder {
             case .traceLevel(let level, let module): (ClientProtocol.Kind.traceLevel, encode(level, module))
             case .recording: (ClientProtocol.Kind.recording, [])
             case .translate(let bytes, _): (ClientProtocol.Kind.translate, bytes)
+            case .logTime: (ClientProtocol.Kind.logTime, [])
+            case .openStream(let query, _): (ClientProtocol.Kind.openStream, query)
+            case .nextStreamPart: (ClientProtocol.Kind.nextStreamPart, [])
+            case .streamProgress: (ClientProtocol.Kind.streamProgress, [])
+            case .closeStream: (ClientProtocol.Kind.closeStream, [])
             case .unsupported(let kind): (kind, [])
             }
         appendFrame(request.trace == nil ? kind : kind | ClientProtocol.traced, bytes: bytes, to: &buffer) { writer in
             writer.write(id)
             if let trace = request.trace { writer.write(trace) }
             switch request.kind {
-            case .query(_, let consistency):
+            case .query(_, let consistency), .openStream(_, let consistency), .logTime(let consistency):
                 writer.write(consistency.rawValue)
                 if consistency.rawValue == ReadConsistency.bounded { writer.write(consistency.atMost) }
+            case .nextStreamPart(let stream), .closeStream(let stream): writer.write(stream)
+            case .streamProgress(let stream): writer.write(stream ?? 0)
             case .transfer(let target): writer.write(target?.rawValue ?? 0)
             case .snapshot(let compacts): writer.write(UInt8(compacts ? 1 : 0))
             case .backup(let consistency): writer.write(consistency.rawValue)
@@ -89,6 +96,10 @@ package enum ClientFrameEncoder {
             appendAnswer(ClientProtocol.Kind.recordingPart, id: id, bytes: part.bytes, to: &buffer) {
                 $0.write(part.next ?? 0)
             }
+        case .time(let nanoseconds):
+            appendAnswer(ClientProtocol.Kind.time, id: id, bytes: [], to: &buffer) { $0.write(nanoseconds) }
+        case .streamPart(let part):
+            appendAnswer(ClientProtocol.Kind.streamPart, id: id, bytes: part.encode(), to: &buffer)
         case .session(let session):
             appendAnswer(ClientProtocol.Kind.sessionOpened, id: id, bytes: SessionCodec.encode(session), to: &buffer)
         case .formed(let cluster):

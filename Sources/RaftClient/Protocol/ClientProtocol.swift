@@ -39,6 +39,11 @@ package enum ClientProtocol {
         package static let transfer: UInt8 = 0x16
         package static let snapshot: UInt8 = 0x17
         package static let translate: UInt8 = 0x18
+        package static let logTime: UInt8 = 0x19
+        package static let openStream: UInt8 = 0x1A
+        package static let nextStreamPart: UInt8 = 0x1B
+        package static let streamProgress: UInt8 = 0x1C
+        package static let closeStream: UInt8 = 0x1D
         package static let backup: UInt8 = 0x20
         package static let backupChunk: UInt8 = 0x21
         package static let metrics: UInt8 = 0x24
@@ -57,6 +62,8 @@ package enum ClientProtocol {
         package static let output: UInt8 = 0x45
         package static let leads: UInt8 = 0x46
         package static let snapshotTaken: UInt8 = 0x47
+        package static let time: UInt8 = 0x48
+        package static let streamPart: UInt8 = 0x49
         package static let backupOffer: UInt8 = 0x50
         package static let sessionOpened: UInt8 = 0x60
         package static let traceLevels: UInt8 = 0x68

@@ -22,6 +22,11 @@ extension ClientRequest {
         case .traceLevel: "traceLevel"
         case .recording: "recording"
         case .translate: "translate"
+        case .logTime: "logTime"
+        case .openStream: "openStream"
+        case .nextStreamPart: "nextStreamPart"
+        case .streamProgress: "streamProgress"
+        case .closeStream: "closeStream"
         case .unsupported: "unsupported"
         }
     }

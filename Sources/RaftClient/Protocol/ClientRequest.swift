@@ -23,6 +23,12 @@ package struct ClientRequest: Hashable, Sendable {
         case traceLevel(TraceLevel?, module: String)
         case recording(from: UInt64)
         case translate([UInt8], Translation)
+        case logTime(ReadConsistency)
+        case openStream([UInt8], ReadConsistency)
+        case nextStreamPart(UInt64)
+        /// Has a stream asked although nothing concerns it. Nil for all streams of the connection.
+        case streamProgress(UInt64?)
+        case closeStream(UInt64)
         /// A request of a kind that this release does not know. Only nodes receive it.
         case unsupported(UInt8)
     }
@@ -75,6 +81,11 @@ package struct ClientRequest: Hashable, Sendable {
     /// Sends an encoded query. The response is the encoded answer.
     package static func query(_ query: [UInt8], _ guarantee: ReadGuarantee = .linearizable) -> ClientRequest {
         ClientRequest(.query(query, ReadConsistency(guarantee)))
+    }
+
+    /// Requests the log's time, from a node whose state is as fresh as `guarantee` says.
+    package static func logTime(_ guarantee: ReadGuarantee) -> ClientRequest {
+        ClientRequest(.logTime(ReadConsistency(guarantee)))
     }
 
     /// Requests the node's status.
@@ -151,7 +162,9 @@ package struct ClientRequest: Hashable, Sendable {
     /// Whether the request may safely be sent again.
     var isRepeatable: Bool {
         switch kind {
-        case .query, .status, .members, .metrics, .traceLevel, .recording, .translate: true
+        case .query, .status, .members, .metrics, .traceLevel, .recording, .translate, .logTime, .openStream: true
+        // Only one connection has the stream.
+        case .nextStreamPart, .streamProgress, .closeStream: false
         // An unused session expires, and a command of a session is applied once even if it is sent several times.
         case .openSession, .proposeInSession, .closeSession: true
         // A snapshot of a large state takes long, and another request would only take another one.
@@ -165,10 +178,19 @@ package struct ClientRequest: Hashable, Sendable {
     var isChange: Bool {
         switch kind {
         case .query, .status, .members, .metrics, .traceLevel, .recording, .translate: false
+        case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
         case .proposeInSession: true
         case .propose, .bootstrap, .change, .transfer, .snapshot, .backup, .backupChunk, .unsupported: true
+        }
+    }
+
+    /// Whether the node passes the request to its state machine, which may crash at it.
+    var isQuery: Bool {
+        switch kind {
+        case .query, .openStream: true
+        default: false
         }
     }
 
@@ -179,6 +201,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openSession, .proposeInSession, .closeSession: true
         case .query(_, let consistency), .backup(let consistency): consistency.wantsLeader
         case .status, .members, .metrics, .bootstrap, .traceLevel, .recording, .translate, .unsupported: false
+        case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: false
         }
     }
 
@@ -188,7 +211,8 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .propose(let bytes), .query(let bytes, _), .translate(let bytes, _): return head + bytes.count
         case .proposeInSession(let bytes, _): return head + 32 + bytes.count
-        case .openSession, .closeSession: return head + 16
+        case .openStream(let bytes, _): return head + 16 + bytes.count
+        case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .status, .members, .metrics, .transfer, .snapshot, .backup, .recording, .unsupported: return head
         case .traceLevel(_, let module): return head + 8 + module.utf8.count
         case .backupChunk: return head + 40

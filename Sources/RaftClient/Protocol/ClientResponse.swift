@@ -22,6 +22,9 @@ package struct ClientResponse: Hashable, Sendable {
         case session(OpenedSession)
         case traceLevels(TraceLevels)
         case recording(RecordingPart)
+        /// The log's time in nanoseconds.
+        case time(UInt64)
+        case streamPart(RemoteStreamPart)
     }
 
     package let kind: Kind
@@ -77,6 +80,15 @@ package struct ClientResponse: Hashable, Sendable {
     /// A part of the node's flight recorder.
     package var recording: RecordingPart? {
         if case .recording(let part) = kind { part } else { nil }
+    }
+
+    /// The log's time.
+    package var time: Duration? {
+        if case .time(let nanoseconds) = kind { .nanoseconds(nanoseconds) } else { nil }
+    }
+
+    package var streamPart: RemoteStreamPart? {
+        if case .streamPart(let part) = kind { part } else { nil }
     }
 
     /// The identity of the cluster that was formed.

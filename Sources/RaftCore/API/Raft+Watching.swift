@@ -57,6 +57,16 @@ extension Raft: RaftNode {
         return stream
     }
 
+    /// Returns when the state machine has halted; with nil if the node or the task ends before. It costs a write less
+    /// than a wait for the status.
+    package func waitForHalt() async -> RaftStatus.Halt? {
+        let (stream, continuation) = AsyncStream.makeStream(
+            of: RaftStatus.Halt.self, bufferingPolicy: .bufferingNewest(1))
+        subscribe(continuation) { .halt($0) }
+        defer { continuation.finish() }
+        return await stream.first { _ in true }
+    }
+
     private func subscribe<State>(
         _ continuation: AsyncStream<State>.Continuation, as subscriber: (AsyncStream<State>.Continuation) -> Subscriber
     ) {
@@ -136,37 +146,5 @@ extension Raft: RaftNode {
     public func waitForLeader(atMost timeout: Duration? = nil) async throws(RaftError) -> NodeID {
         guard let leader = try await wait(for: .leader, atMost: timeout).leader else { throw .shutDown }
         return leader.id
-    }
-
-    /// Returns the applied index as soon as it is above `index`. Cheaper than `wait(for:atMost:)` for repeated waits.
-    ///
-    /// - Throws: `RaftError` of code `cancelled`, `removed`, or `stopped` when the node ends first.
-    public func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
-        let id = host.mailbox.makeID()
-        return try await withTaskCancellationHandler {
-            await withCheckedContinuation { continuation in
-                waitForApplied(after: index, as: id) { continuation.resume(returning: $0) }
-                // If the task was already cancelled, its handler has already run.
-                if Task.isCancelled { host.mailbox.post(.unsubscribe(id: id)) }
-            }
-        } onCancel: {
-            host.mailbox.post(.unsubscribe(id: id))
-        }.get()
-    }
-
-    /// Callback variant of ``waitForApplied(after:)``. The callback runs on the driver's queue and must not block.
-    /// - Returns: a function that ends the wait, with an error of code `cancelled`.
-    package func waitForApplied(
-        after index: LogIndex, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
-    ) -> @Sendable () -> Void {
-        let id = host.mailbox.makeID()
-        waitForApplied(after: index, as: id, completion)
-        return { [host] in host.mailbox.post(.unsubscribe(id: id)) }
-    }
-
-    private func waitForApplied(
-        after index: LogIndex, as id: UInt64, _ completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
-    ) {
-        host.mailbox.post(.subscribe(.applied(after: index, completion), id: id))
     }
 }

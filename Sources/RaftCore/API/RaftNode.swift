@@ -34,11 +34,6 @@ public protocol RaftNode<Machine>: Replicated {
     /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as a query does; `snapshotFailed`; `overloaded` if too many backups are open.
     func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup
-
-    /// Returns an estimate of the log's time, to show the time that is left until a deadline (rule K3).
-    ///
-    /// Do not decide with it whether something is due. Only the state machine does that, from the time of an entry.
-    func logTime() async throws(RaftError) -> Duration
 }
 
 extension RaftNode {

@@ -27,11 +27,10 @@ public protocol Replicated<Machine>: Sendable {
     /// - Parameter guarantee: how fresh the state of the first answer must be. Later answers never go back.
     func stream(_ query: Machine.Query, _ guarantee: ReadGuarantee) -> RaftStream<Machine.Answer>
 
-    /// Returns the applied index as soon as it is above `index`.
+    /// Returns an estimate of the log's time, to show the time that is left until a deadline (rule K3).
     ///
-    /// Call it in a loop to watch the state machine, and read the state machine in between.
-    /// - Throws: `RaftError` if the node ends or the task is cancelled.
-    func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex
+    /// Do not decide with it whether something is due. Only the state machine does that, from the time of an entry.
+    func logTime() async throws(RaftError) -> Duration
 }
 
 extension Replicated {
@@ -88,9 +87,7 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
         }
     }
 
-    func waitForApplied(after index: LogIndex) async throws(RaftError) -> LogIndex {
-        try await bytes.waitForApplied(after: index)
-    }
+    func logTime() async throws(RaftError) -> Duration { try await bytes.logTime() }
 
     private static func encoded(_ query: Machine.Query) throws(RaftError) -> [UInt8] {
         var encoded: [UInt8] = []

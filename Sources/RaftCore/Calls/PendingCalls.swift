@@ -38,7 +38,8 @@ final class PendingCalls {
         NodeLoad(
             proposals: applyQueue.waiters.count + undecided.count + forwarder.count, reads: reads.count,
             machine: applyQueue.count,
-            bootstraps: administration.count { $0.call.code == .formation }, sessions: applyQueue.gauge.sessions)
+            bootstraps: administration.count { $0.call.code == .formation }, sessions: applyQueue.gauge.sessions,
+            streams: applyQueue.streams.count)
     }
 
     /// The time at which calls may have waited too long; `distantFuture` if none can.

@@ -213,7 +213,7 @@ package final class Observer: @unchecked Sendable {
             proposals: RaftMetrics.Proposals(
                 accepted: counters.accepted, rejected: tally.rejected, unknown: tally.unknown),
             reads: counters.reads, elections: counters.elections, snapshots: counters.snapshots,
-            entriesCommitted: counters.committed, entriesApplied: counters.applied,
+            entriesCommitted: counters.committed, entriesApplied: counters.applied, openStreams: load.streams,
             inboxDropped: host.mailbox.droppedMessages,
             proposeToCommit: latencies.commits.histogram.copied(),
             commitToApply: latencies.applications.histogram.copied(),

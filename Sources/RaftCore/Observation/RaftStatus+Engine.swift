@@ -12,6 +12,8 @@ package struct NodeLoad {
     package let bootstraps: Int
     /// The number of open client sessions.
     let sessions: Int
+    /// The number of open streams.
+    let streams: Int
 }
 
 extension RaftStatus {

@@ -1,18 +1,17 @@
 import RaftMembership
 
-/// A reader of a stream of the node's state, or a wait for it.
+/// A reader of a stream of the node's state.
 enum Subscriber: Sendable {
     case status(AsyncStream<RaftStatus>.Continuation)
     case leadership(AsyncStream<RaftLeadership>.Continuation)
-    /// A wait until the applied index is above `after`. The closure is called once.
-    case applied(after: LogIndex, @Sendable (Result<LogIndex, RaftError>) -> Void)
+    case halt(AsyncStream<RaftStatus.Halt>.Continuation)
 
-    /// Ends the stream, or fails the wait with `error`.
-    func finish(_ error: RaftError = .shuttingDown) {
+    /// Ends the stream.
+    func finish() {
         switch self {
         case .status(let continuation): continuation.finish()
         case .leadership(let continuation): continuation.finish()
-        case .applied(_, let completion): completion(.failure(error))
+        case .halt(let continuation): continuation.finish()
         }
     }
 }
@@ -30,45 +29,30 @@ struct Subscribers {
 
     mutating func remove(id: UInt64) {
         guard let position = list.firstIndex(where: { $0.id == id }) else { return }
-        list.remove(at: position).subscriber.finish(RaftError(.cancelled, "the wait was cancelled"))
+        list.remove(at: position).subscriber.finish()
     }
 
-    /// Ends all streams and waits, because the node stops.
+    /// Ends all streams, because the node stops.
     mutating func finish() {
         for entry in list { entry.subscriber.finish() }
         self = Subscribers()
     }
 
-    /// Sends each subscriber the state if it has changed, and ends the waits that are over.
+    /// Sends each subscriber the state if it has changed.
     /// - Parameter makeStatus: Called only if the status has a subscriber, because it is large.
     mutating func publish(_ engine: RaftEngine, _ leadership: RaftLeadership, makeStatus: () -> RaftStatus) {
         let hasReader = list.contains { if case .status = $0.subscriber { true } else { false } }
         let status = hasReader ? makeStatus() : nil
         let changed = (status: status != lastStatus, leadership: leadership != lastLeadership)
         (lastStatus, lastLeadership) = (status, leadership)
-        list.removeAll { _, subscriber, isNew in
+        for (_, subscriber, isNew) in list {
             switch subscriber {
             case .status(let continuation): if let status, isNew || changed.status { continuation.yield(status) }
             case .leadership(let continuation): if isNew || changed.leadership { continuation.yield(leadership) }
-            case .applied(let index, let completion):
-                guard let result = Self.endOfWait(after: index, engine, leadership.role) else { break }
-                completion(result)
-                return true
+            case .halt(let continuation): if let halt = engine.halt { continuation.yield(halt) }
             }
-            return false
         }
         for position in list.indices { list[position].isNew = false }
-    }
-
-    /// Returns the outcome of a wait for the applied index; nil if the wait continues.
-    private static func endOfWait(
-        after index: LogIndex, _ engine: RaftEngine, _ role: RaftRole
-    ) -> Result<LogIndex, RaftError>? {
-        if role == .fenced { return .failure(RaftError(.stopped, "this node stopped after an error")) }
-        if role == .removed { return .failure(.removed) }
-        if engine.appliedIndex > index { return .success(engine.appliedIndex) }
-        guard engine.halt != nil else { return nil }
-        return .failure(RaftError(.halted, "the state machine of this node has halted: ask another node"))
     }
 }
 

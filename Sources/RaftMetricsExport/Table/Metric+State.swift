@@ -45,6 +45,8 @@ extension Metric {
         meaning: "Length of a queue: incoming messages and calls (inbox), unconfirmed reads, disk writes, and jobs of "
             + "the state machine")
     static let openSessions = Metric("raft_client_sessions", .gauge, in: "sessions", meaning: "Open client sessions")
+    static let openStreams = Metric(
+        "raft_streams", .gauge, in: "streams", meaning: "Streams that are open on this node, such as watches")
 
     // Peers, only on a leader
 

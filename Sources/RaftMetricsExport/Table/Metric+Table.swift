@@ -3,7 +3,7 @@ extension Metric {
     package static let table: [Metric] = [
         info, uptime, startTime, role, term, leader, commitIndex, appliedIndex, flushedIndex, lastIndex, snapshotIndex,
         purgedIndex, members, membershipCommitted, lease, diskFull, haltedBefore, failed,
-        pendingProposals, uncommitted, queueDepth, openSessions,
+        pendingProposals, uncommitted, queueDepth, openSessions, openStreams,
         peerMatchIndex, peerLag, peerInflight, peerState, peerLastContact, peerSnapshot, peerSnapshotAcknowledged,
         peerRoundTrip,
         proposalsAccepted, proposalsRejected, proposalsUnknown, proposeToCommit, commitToApply, entriesCommitted,

@@ -52,6 +52,30 @@ extension ClientConnection {
             hub.service.query(query, guarantee, trace: call.trace, room: { call.connection.unread.room }) {
                 call.answer($0) { call.unread($0) }
             }
+        case .logTime(let consistency):
+            guard let guarantee = consistency.guarantee else {
+                return call.answer(unsupported("consistency \(consistency.rawValue) of the log's time"))
+            }
+            // Not relayed: a client also asks this to find out whether this node can serve its streams.
+            hub.service.logTime(guarantee) { result in
+                do throws(RaftError) {
+                    call.answer(.time(try result.get().nanoseconds))
+                } catch {
+                    call.answer(.error(error))
+                }
+            }
+        case .openStream(let query, let consistency):
+            guard let guarantee = consistency.guarantee else {
+                return call.answer(unsupported("consistency \(consistency.rawValue) of a stream"))
+            }
+            makeStreams().open(query, guarantee, for: call)
+        case .nextStreamPart(let stream): makeStreams().next(stream, for: call)
+        case .streamProgress(let stream):
+            streams?.requestProgress(stream)
+            call.answer(.bytes([]))
+        case .closeStream(let stream):
+            streams?.close(stream)
+            call.answer(.bytes([]))
         case .status: hub.service.status { call.answer(.status($0)) }
         case .members: hub.service.status { call.answer(.members($0.membership)) }
         case .bootstrap(let founders):
@@ -111,6 +135,7 @@ extension ClientRequest.Kind {
         switch self {
         // All nodes refuse unsupported requests.
         case .query, .status, .members, .metrics, .translate, .unsupported: .read
+        case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .closeSession: .write
         case .bootstrap, .change, .transfer, .snapshot, .backup, .backupChunk, .traceLevel, .recording: .operate
         }

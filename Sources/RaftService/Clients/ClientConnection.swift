@@ -51,6 +51,8 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private(set) var owner: CertifiedIdentity?
     /// Closures that abandon the unanswered membership changes, by request.
     @exclusivity(unchecked) var changes: [UInt64: @Sendable () -> Void] = [:]
+    /// Nil until the client asks for a stream.
+    @exclusivity(unchecked) private(set) var streams: ConnectionStreams?
 
     private var isReadWanted = false
     /// The client at the other end.
@@ -63,7 +65,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     private var endsReading = false
     private var retirement: Scheduled<Void>?
     /// The greatest frame length that this client accepts.
-    private var peerMaximumLength = ClientProtocol.maximumHandshakeLength
+    private(set) var peerMaximumLength = ClientProtocol.maximumHandshakeLength
 
     /// - Parameter member: The member that relays requests over this connection; nil for a client.
     init(hub: ClientConnections, address: String, member: CertifiedIdentity? = nil) {
@@ -144,6 +146,12 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     var isReading: Bool { !isPaused }
 
     func giveUpFrame(_ reason: String) { refuse(Goodbye(.overloaded, reason)) }
+
+    func makeStreams() -> ConnectionStreams {
+        let made = streams ?? ConnectionStreams(on: self)
+        streams = made
+        return made
+    }
 
     private func process() {
         var hasFinishedFrame = false
@@ -277,6 +285,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         if outbound.capacity > 1 << 20 { outbound = ByteBuffer() } else { outbound.clear() }
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.whenComplete { [unread] _ in unread.remove(written) }
+        streams?.willWrite(promise.futureResult)
         context.writeAndFlush(NIOAny(bytes), promise: promise)
     }
 
@@ -364,6 +373,9 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         takenIn = 0
         for giveUp in changes.values { giveUp() }
         changes = [:]
+        let streams = streams
+        self.streams = nil
+        streams?.closeAll()
         hub.ended(self)
     }
 }

@@ -13,6 +13,8 @@ final class ClientConnections {
     let outbox: ReplyOutbox
     /// The unread answers of all connections together.
     let unread: UnreadAnswers
+    /// The parts of streams that the sockets of all connections have not taken yet.
+    let unsentParts: UnreadAnswers
     let unfinished: UnfinishedFrames
     let tally: ClientTally
     let tracer: RaftTracer
@@ -28,6 +30,8 @@ final class ClientConnections {
 
     /// The connections to the leader. Nil if the transport cannot relay requests.
     var relay: RequestRelay?
+    /// The share of `ClientLimits.maximumStreamsOfNode` that is in use.
+    var streamPlaces = 0
     var openings = SessionOpenings()
     /// The trace levels before clients changed them, and the timer that restores them.
     var formerLevels: (levels: [(module: String, level: TraceLevel)], end: Scheduled<Void>)?
@@ -56,6 +60,7 @@ final class ClientConnections {
         self.objection = objection
         outbox = ReplyOutbox(eventLoop: eventLoop)
         unread = UnreadAnswers(limit: limits.maximumUnreadBytes)
+        unsentParts = UnreadAnswers(limit: limits.maximumUnreadBytes)
         unfinished = UnfinishedFrames(
             eventLoop: eventLoop, limit: limits.maximumUnfinishedBytes, timeout: limits.frameTimeout.timeAmount)
     }

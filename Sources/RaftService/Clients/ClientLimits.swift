@@ -17,6 +17,10 @@ package struct ClientLimits: Hashable, Sendable {
     /// The maximum number of client sessions that one client uses, over all its connections. Further sessions are
     /// refused as overloaded. A client is a process on this host, or a host over TCP.
     package var maximumSessions = 1024
+    /// The maximum number of open streams per connection, and of all connections together. Further streams are refused
+    /// as overloaded. A stream with a large query counts once for each KiB.
+    package var maximumStreams = 16_384
+    package var maximumStreamsOfNode = 65_536
     /// The greatest frame length in bytes. The connection is closed when a longer frame begins.
     package var maximumFrameBytes: Int
     /// The maximum size of all incomplete frames together, in bytes. When it is exceeded, the connection with the
@@ -30,6 +34,8 @@ package struct ClientLimits: Hashable, Sendable {
     /// The size of unsent answers, in bytes, at which a connection is closed, because its client reads too slowly.
     package var maximumUnsentBytes = 256 << 20
     /// The maximum size of unsent answers of all connections together, in bytes. Further queries fail as overloaded.
+    ///
+    /// The parts of streams have the same room again. When it is used up, connections that take none are closed.
     package var maximumUnreadBytes = 64 << 20
     /// How long a client may take to send its hello. Then its connection is closed.
     package var helloTimeout: Duration = .seconds(5)

@@ -36,6 +36,15 @@ package protocol ClientService: Sendable {
         room: @escaping @Sendable () -> AnswerRoom,
         completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void)
 
+    /// Opens a stream, on any member.
+    /// - Parameter hasRoom: Called just before the state machine is asked for a part.
+    func openStream(
+        _ query: [UInt8], _ guarantee: ReadGuarantee, hasRoom: @escaping @Sendable () -> Bool
+    ) throws(RaftError) -> any EncodedStream
+
+    /// Estimates the log's time, on any member, as soon as its state is as fresh as `guarantee` says.
+    func logTime(_ guarantee: ReadGuarantee, completion: @escaping @Sendable (Result<Duration, RaftError>) -> Void)
+
     /// Translates between JSON and the state machine's codec.
     func translate(
         _ bytes: [UInt8], _ translation: ClientRequest.Translation,

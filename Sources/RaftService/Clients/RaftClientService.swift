@@ -76,6 +76,23 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         }
     }
 
+    func openStream(
+        _ query: [UInt8], _ guarantee: ReadGuarantee, hasRoom: @escaping @Sendable () -> Bool
+    ) throws(RaftError) -> any EncodedStream {
+        do { return raft.openStream(try Machine.query(in: query), guarantee, hasRoom: hasRoom) } catch {
+            throw RaftError(refusal: error)
+        }
+    }
+
+    func logTime(_ guarantee: ReadGuarantee, completion: @escaping @Sendable (Result<Duration, RaftError>) -> Void) {
+        raft.read(
+            guarantee,
+            completion: { [raft] result in
+                if case .failure(let error) = result { return completion(.failure(error)) }
+                raft.logTime(completion: completion)
+            })
+    }
+
     func translate(
         _ bytes: [UInt8], _ translation: ClientRequest.Translation,
         completion: @escaping @Sendable (Result<[UInt8], CommandRefused>) -> Void

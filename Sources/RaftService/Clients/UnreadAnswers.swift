@@ -19,6 +19,11 @@ final class UnreadAnswers: Sendable {
 
     var hasRoom: Bool { room != .none }
 
+    var isEmpty: Bool { bytes.load(ordering: .relaxed) == 0 }
+
+    /// Whether there is room, if the last part of the common room is kept for connections without unread bytes.
+    var hasFairRoom: Bool { hasRoom && (isEmpty || (all?.room ?? .plenty) == .plenty) }
+
     /// The room that is left, both for this connection and for all together.
     var room: AnswerRoom {
         let held = bytes.load(ordering: .relaxed)

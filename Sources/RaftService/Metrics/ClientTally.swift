@@ -13,7 +13,8 @@ package final class ClientTally: Sendable {
     private static let requests = [
         "propose", "query", "status", "members", "bootstrap", "change", "transfer", "snapshot", "backup",
         "backup_chunk", "session_open", "session_propose", "session_close", "metrics",
-        "trace_level", "recording", "unsupported", "translate",
+        "trace_level", "recording", "unsupported", "translate", "log_time", "stream_open", "stream_next",
+        "stream_progress", "stream_close",
     ]
     private static let outcomes = ["done", "rejected", "unknown", "refused"]
 
@@ -82,6 +83,11 @@ package final class ClientTally: Sendable {
         case .recording: 15
         case .unsupported: 16
         case .translate: 17
+        case .logTime: 18
+        case .openStream: 19
+        case .nextStreamPart: 20
+        case .streamProgress: 21
+        case .closeStream: 22
         }
     }
 

@@ -24,6 +24,9 @@ final class FakeService: ClientService {
 
     private let state = Mutex(State())
 
+    /// The streams of a `Tape`. They get parts when the test calls `serve`.
+    let streams = StreamHub { _ in }
+
     let machineName = "keyvalue"
 
     init(echo: Bool = false) { state.withLock { $0.isEcho = echo } }
@@ -84,6 +87,19 @@ final class FakeService: ClientService {
     ) {
         state.withLock { $0.queries.append((query, guarantee)) }
         completion(.success(query))
+    }
+
+    func openStream(
+        _ query: [UInt8], _ guarantee: ReadGuarantee, hasRoom: @escaping @Sendable () -> Bool
+    ) throws(RaftError) -> any EncodedStream {
+        guard let position = try? Tape.query(in: query) else { throw RaftError(.refused, "not a position") }
+        let stream = NodeStream<Tape>(position, in: streams, hasRoom: hasRoom)
+        stream.begin()
+        return stream
+    }
+
+    func logTime(_ guarantee: ReadGuarantee, completion: @escaping @Sendable (Result<Duration, RaftError>) -> Void) {
+        completion(.success(.seconds(3)))
     }
 
     func translate(

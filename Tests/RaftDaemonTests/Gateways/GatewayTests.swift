@@ -27,9 +27,10 @@ struct GatewayTests {
         let outputs: Outputs
 
         func run() async throws {
-            // After this call, the cluster is formed.
-            _ = try await machine.waitForApplied(after: .zero)
-            outputs.add(try await machine.propose(first))
+            // Commands are rejected until the cluster is formed.
+            while outputs.all.isEmpty, !Task.isCancelled {
+                if let output = try? await machine.propose(first) { outputs.add(output) } else { await Task.yield() }
+            }
             switch behavior {
             case .serves:
                 try await gracefulShutdown()

@@ -58,11 +58,10 @@ struct BrokenGatewayTests {
         #expect(Set(Self.table.map(\.0)) == Set(GatewayFault.allCases))
     }
 
-    @Test("A test cluster applies commands, ends waits, and fails with the error that it is given")
+    @Test("A test cluster applies commands, and fails with the error that it is given")
     func cluster() async throws {
         let cluster = TestCluster(Adder())
         #expect(try await cluster.propose(5) == 5)
-        #expect(try await cluster.waitForApplied(after: 0) == 1)
         await #expect(throws: RaftError.self) { try await cluster.propose(7) }
         cluster.failure = RaftError(.notLeader, "there is no leader")
         await #expect(throws: RaftError.self) { try await cluster.propose(1) }

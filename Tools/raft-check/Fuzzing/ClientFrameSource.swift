@@ -24,7 +24,7 @@ struct ClientFrameSource: FrameSource {
         let session = SessionID(index: LogIndex(.random(in: 1...1000, using: &random)), nonce: 1)
         let consistency = ReadConsistency(rawValue: .random(in: 1...5, using: &random))
         let last = LogID(term: Term(1), index: LogIndex(1))
-        switch Int.random(in: 0...18, using: &random) {
+        switch Int.random(in: 0...24, using: &random) {
         case 0: return .status
         case 1: return .members
         case 2: return .metrics(.prometheus)
@@ -43,6 +43,11 @@ struct ClientFrameSource: FrameSource {
         case 13: return .query(try KeyValueQuery.get(key: key(using: &random)).encoded(), consistency)
         case 14: return .query(try KeyValueQuery.range(RangeRequest(.all)).encoded(), consistency)
         case 15: return .translate(Array("[[[{".utf8), .command)
+        case 16: return .logTime(consistency)
+        case 17, 18: return .openStream(try KeyValueQuery.get(key: key(using: &random)).encoded(), consistency)
+        case 19: return .nextStreamPart(.random(in: 0...4, using: &random))
+        case 20: return .streamProgress(.random(using: &random) ? nil : .random(in: 1...4, using: &random))
+        case 21: return .closeStream(.random(in: 0...4, using: &random))
         default: return .propose(try command(using: &random))
         }
     }

@@ -18,6 +18,8 @@ public struct RaftMetrics: Hashable, Sendable {
     public var entriesCommitted: UInt64 = 0
     /// Entries that the state machine has applied, or that carried no command.
     public var entriesApplied: UInt64 = 0
+    /// The streams that are open on this node, of its own program and of clients.
+    public var openStreams = 0
     /// Messages of peers that were dropped because the node's inbox was full (rule N2).
     public var inboxDropped: UInt64 = 0
     /// For each proposal, the time from its append until it was known to be committed.

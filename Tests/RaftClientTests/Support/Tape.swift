@@ -1,0 +1,24 @@
+import RaftCore
+
+/// A state machine that keeps all its commands. A stream's cursor is a position, and each part has one line.
+struct Tape: StateMachine, Codable {
+    var lines: [String] = []
+
+    var isInline: Bool { true }
+
+    mutating func apply(_ line: String) -> Int {
+        lines.append(line)
+        return lines.count
+    }
+
+    func answer(_ position: Int) throws -> String {
+        guard lines.indices.contains(position) else { throw CommandRefused("there is no line \(position)") }
+        return lines[position]
+    }
+
+    func stream(_ position: Int, after wakeUp: StreamWakeUp) throws -> StreamPart<Int, String> {
+        guard position < lines.count else { return StreamPart(nil, next: position) }
+        let line = try answer(position)
+        return StreamPart(line, next: line == "end" ? nil : position + 1, waitingFor: .nothing)
+    }
+}
