@@ -82,6 +82,7 @@ public struct KeyValueMachine: Sendable {
             var copy = state
             return .transaction(try plan.run(on: &copy))
         case .lease(let id, let withKeys): return .lease(lease(id, withKeys: withKeys), revision: revision)
+        case .watch: return .watch(.created(at: revision))
         case .leases(let after):
             var ids: [LeaseID] = []
             state.leases.scan(after: after) { lease in

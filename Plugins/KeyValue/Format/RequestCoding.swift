@@ -110,6 +110,9 @@ extension KeyValueQuery {
             writer = KeyValueFormat.writer(kind: 4)
             writer.write(after)
         case .status: writer = KeyValueFormat.writer(kind: 5)
+        case .watch(let watch):
+            writer = KeyValueFormat.writer(kind: 6, capacity: 22 + watch.span.key.count + watch.span.rangeEnd.count)
+            try writer.write(watch)
         }
         return writer.bytes
     }
@@ -124,6 +127,7 @@ extension KeyValueQuery {
             case 3: return .lease(LeaseID(rawValue: try reader.read()), withKeys: try reader.readBool())
             case 4: return .leases(after: try reader.readLeaseID())
             case 5: return .status
+            case 6: return .watch(try reader.readWatch())
             default: throw .unknownKind(kind)
             }
         }

@@ -91,6 +91,10 @@ extension KeyValueAnswer {
             writer.write(status.compactedRevision)
             for count in [status.keys, status.bytes, status.historyBytes, status.leases] { writer.write(Int64(count)) }
             writer.write(status.limits)
+        case .watch(let update):
+            let size = update.events.reduce(13) { $0 + 40 + $1.item.key.count + $1.item.value.count }
+            writer = KeyValueFormat.writer(kind: 6, capacity: size)
+            writer.write(update)
         }
         return writer.bytes
     }
@@ -110,6 +114,7 @@ extension KeyValueAnswer {
                         revision: try reader.read(), compactedRevision: try reader.read(), keys: try reader.readInt(),
                         bytes: try reader.readInt(), historyBytes: try reader.readInt(), leases: try reader.readInt(),
                         limits: try reader.readLimits()))
+            case 6: return .watch(try reader.readWatchUpdate())
             default: throw .unknownKind(kind)
             }
         }

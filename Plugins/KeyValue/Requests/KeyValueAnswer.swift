@@ -7,6 +7,7 @@ public enum KeyValueAnswer: Hashable, Sendable {
     /// The numbers of leases, and whether there are more.
     case leases([LeaseID], more: Bool, revision: Revision)
     case status(KeyValueStatus)
+    case watch(WatchUpdate)
 
     /// The value of the first item of a range. Nil if there is no item, and for other answers.
     public var value: [UInt8]? {

@@ -10,6 +10,8 @@ public enum KeyValueQuery: Hashable, Sendable {
     case leases(after: LeaseID?)
     /// Returns the numbers that describe the store.
     case status
+    /// Follows the changes of keys, in a stream. A single query gets only the first update.
+    case watch(WatchRequest)
 
     /// Returns the query that reads one key. ``KeyValueAnswer/value`` has the value.
     public static func get(key: [UInt8]) -> Self { .range(RangeRequest(.key(key))) }

@@ -1,32 +1,48 @@
-/// The events of some whole revisions.
+/// The events of some revisions.
 struct EventPage {
     var events: [KeyValueEvent] = []
     /// The revision at which the next page begins. Every event before it is in this page or an earlier one.
     var next: Revision
+    /// The number of changes of the revision `next` that this page and earlier ones have visited.
+    var skipped = 0
 }
 
 extension KeyValueMachine {
+    /// The size and the number of changes at which a revision is split. Commands wait while a page is made.
+    private static var largestRevision: (bytes: Int, changes: Int) { (4 << 20, 50_000) }
+
     /// Returns the events of `span` from a revision on. A revision in the future gives an empty page.
     ///
-    /// A page never has a part of a revision. It ends after the first revision with which it reaches a bound.
+    /// A page ends after the first revision with which it reaches a bound, or within a very large revision.
     /// - Parameters:
+    ///   - skipped: The number of changes of `start` that earlier pages have visited.
     ///   - maxBytes: The bound for the size of the items.
     ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
     func events(
-        in span: KeySpan, from start: Revision, withPrevious: Bool, maxBytes: Int = KeyValueLimits.pageBytes,
+        in span: KeySpan, from start: Revision, skipping skipped: Int = 0, withPrevious: Bool,
+        maxBytes: Int = KeyValueLimits.pageBytes,
         maxWork: Int = 10_000
     ) throws(KeyValueError) -> EventPage {
         guard start >= compactedRevision else { throw .compacted(start, at: compactedRevision) }
         let history = state.keys.history
         var page = EventPage(next: max(start, revision + 1))
-        let first = history.position(of: start)
+        var begin = (position: history.position(of: start), size: 0)
+        let first = min(begin.position + skipped, history.end)
         var size = 0
         var last: Revision?
         for position in first..<history.end {
             let change = history[position]
-            if change.revision != last, last != nil, size >= maxBytes || position - first >= maxWork {
-                page.next = change.revision
+            if let last, change.revision != last {
+                begin = (position, size)
+                if size >= maxBytes || position - first >= maxWork {
+                    page.next = change.revision
+                    break
+                }
+            } else if size - begin.size >= Self.largestRevision.bytes
+                || position - max(first, begin.position) >= Self.largestRevision.changes
+            {
+                (page.next, page.skipped) = (change.revision, position - begin.position)
                 break
             }
             last = change.revision
