@@ -17,6 +17,7 @@ import random
 import re
 import shutil
 import socket
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -116,14 +117,17 @@ class Guests:
         self.lock = threading.Lock()
         self.sent = {}  # for each guest, the time of the request, and whether it went to a follower
         self.acknowledged = []  # the changes in the answers
+        self.latencies = []
         self.is_done = False
 
     def put(self, connection, path):
+        sent = now()
         connection.request("PUT", path)
         response = connection.getresponse()
         body = response.read()
         if response.status == 200:
             self.acknowledged += json.loads(body)
+            self.latencies.append(now() - sent)
         elif response.status not in (404, 409, 503, 504):
             failures.append(f"{path}: status {response.status}")
         return response.status
@@ -169,6 +173,8 @@ class Reader:
 
     def receive(self, event, data):
         if event != "change":
+            if self.plan and data["lastChange"] < self.plan["lastChange"]:
+                failures.append(f"reader {self.node}: a plan is older than the changes before it")
             self.plan = data
             self.gaps += event == "gap"
             self.connections += event == "plan"
@@ -191,6 +197,8 @@ def check_changes(cluster, guests, readers, options):
         if changes.get(change["number"], [None])[0] != change:
             failures.append(f"no reader has got the acknowledged change {change}")
 
+    if guests.latencies:
+        print(f"{len(guests.latencies)} writes, with a median latency of {statistics.median(guests.latencies) * 1000:.1f} ms")
     for name, is_follower in [("the leader", False), ("a follower", True)]:
         ends = [(guests.sent[change["guest"]][0], arrival) for change, arrival in changes.values()
                 if change["kind"] == "expired" and guests.sent[change["guest"]][1] == is_follower]
@@ -200,7 +208,7 @@ def check_changes(cluster, guests, readers, options):
         shortest = min(end - sent for sent, end in ends) * 1000
         late = sorted((end - sent - cluster.time_without_leader(sent, end)) * 1000 - options.hold for sent, end in ends)
         print(f"through {name}: {len(ends)} reservations expired; the shortest lasted {shortest:.1f} of {options.hold} ms;"
-              f" late beyond the time without a leader: median {late[len(late) // 2]:.1f} ms, worst {late[-1]:.1f} ms")
+              f" late beyond the time without a leader: median {statistics.median(late):.1f} ms, worst {late[-1]:.1f} ms")
         if shortest < options.hold:
             failures.append(f"a reservation through {name} ended {options.hold - shortest:.1f} ms early")
         if late[-1] > options.late:

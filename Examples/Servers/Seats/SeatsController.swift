@@ -38,7 +38,7 @@ struct SeatsController {
     /// Sends server-sent events: the seating plan, and then each change. After a gap, it sends the plan again.
     func sendChanges(to writer: inout any ResponseBodyWriter) async throws {
         let outputs = hall.outputs  // before the read, so that no change falls between the two
-        var plan = try await hall.read(.stale) { SeatingPlan($0) }
+        var plan = try await hall.read { SeatingPlan($0) }
         try await writer.write(event("plan", plan))
         for await output in outputs.cancelOnGracefulShutdown() {
             switch output {
