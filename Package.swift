@@ -88,7 +88,7 @@ let sources: [Target] = [
     .target(name: "CRaftCrashRecorder", path: "Sources/RaftCrashRecorder/CRaftCrashRecorder"),
 
     // Plugins.
-    plugin("RaftKeyValue", ["RaftCore", "RaftMembership"], in: "Plugins/KeyValue"),
+    plugin("RaftKeyValue", ["RaftCore", "RaftMembership", "RaftClient", lifecycle, logging], in: "Plugins/KeyValue"),
 ]
 
 /// The modules that only other modules of this package import.

@@ -15,7 +15,7 @@ public struct KeyValueMachine: Sendable {
     var now: Int64 = 0
 
     /// The amount by which a restore raises the revision, at least.
-    private static var restoreStep: Revision { 1_000_000_000 }
+    static var restoreStep: Revision { 1_000_000_000 }
     /// The number of leases and their keys after which a tick stops to end leases. That takes a few milliseconds.
     private static var expiriesPerTick: Int { 2000 }
 

@@ -2,10 +2,10 @@ public import RaftCore
 
 /// The logic of one attempt to get, keep and release a lock, as a value without `await`, clock or chance.
 ///
-/// ``KeyValueStore/withLock(_:timeToLive:timeout:onRenewal:_:)`` drives it. It is public so that a simulator can drive the same
-/// logic; other programs do not need it. Call ``advance(to:)`` at the start and whenever ``nextWake`` is reached, pass
-/// each reply to ``receive(_:to:at:)``, and carry out the returned actions in order. All times are of the holder's own
-/// clock, from any origin.
+/// `KeyValueStore.withLock` drives it. It is public so that a simulator can drive the same logic; other programs do not
+/// need it. Call ``advance(to:)`` at the start and whenever ``nextWake`` is reached, pass each reply to
+/// ``receive(_:to:at:)``, and carry out the returned actions in order. All times are of the holder's own clock, from
+/// any origin.
 ///
 /// The holder gets a lease, and creates the key `NAME/LEASE` with it. It has the lock when no key below `NAME/` is
 /// older. Four times in each time to live it renews the lease and reads its key. It counts on the lock for nine tenths
@@ -374,12 +374,12 @@ public struct LockHolder: Sendable {
         }
     }
 
-    /// Returns whether a waiter's key is older than a restore, which raises the revision by at least this step.
+    /// Returns whether a waiter's key is older than a restore, which makes the revision jump.
     ///
     /// Higher tokens may have been given out between the backup and the restore, so the waiter needs a new one.
     private func wasRestored(before revision: Revision) -> Bool {
         guard case .waiting(_, let token) = phase else { return false }
-        return revision - token >= 1_000_000_000
+        return revision - token >= KeyValueMachine.restoreStep
     }
 
     private mutating func handleLoss(_ reason: String, at now: Duration) {

@@ -35,6 +35,12 @@ extension KeyValueStore {
         return lease
     }
 
+    /// Returns an estimate of the time until a lease ends, or nil if it has ended. Show it, but do not count on it.
+    public func timeLeft(of id: LeaseID) async throws -> Duration? {
+        guard let lease = try await lease(id) else { return nil }
+        return min(max(.zero, lease.deadline - (try await cluster.logTime())), lease.timeToLive)
+    }
+
     /// Returns the numbers of all leases, in order. A lease that begins or ends during the call may be missing.
     public func leases() async throws -> [LeaseID] {
         var all: [LeaseID] = []

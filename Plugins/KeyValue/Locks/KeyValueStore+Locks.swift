@@ -1,0 +1,54 @@
+extension KeyValueStore {
+    /// Waits for a lock, runs `work` while holding it, and releases it.
+    ///
+    /// ```swift
+    /// try await store.withLock("reports") { token in try await upload(fencedBy: token) }
+    /// ```
+    ///
+    /// Waiters get the lock in the order in which they came. The lock is a key with a lease that this call renews. If
+    /// renewals fail, `work` is cancelled before the lease can end. So two holders never *count on* a lock at the same
+    /// time. But a process that was frozen works on when it wakes, until it sees the cancellation. Only the token can
+    /// stop it: each holder has a higher one, so the system that you write to can refuse lower ones.
+    ///
+    /// If the task is cancelled while it waits, it leaves the queue. If it is cancelled later, `work` is cancelled, and
+    /// the lock is held until `work` has returned. The lock is not reentrant.
+    ///
+    /// - Parameters:
+    ///   - name: The lock. It owns all keys that begin with the name and a slash, as in etcd.
+    ///   - timeToLive: The time after which the lock of a dead holder is free; at least 2 seconds. A holder survives an
+    ///     outage of about half of it.
+    ///   - timeout: The longest time to wait behind others. Zero tries once, and nil waits without a limit.
+    ///   - onRenewal: Gets the time by which the work must have stopped: before `work` starts, and whenever that time
+    ///     moves. It is for work outside this process, which cancellation does not reach. It must not block.
+    ///   - work: Gets the fencing token, which is the revision that created the holder's key.
+    /// - Throws: The error of `work`. ``KeyValueError/Code/lockBusy`` after the timeout.
+    ///   ``KeyValueError/Code/lockLost`` if the lock was lost before `work` returned, whatever `work` returned or
+    ///   threw. `RaftError` if a waiter gets no answer for the time to live, and at least for 10 seconds.
+    public func withLock<Value: Sendable>(
+        _ name: some KeyValueBytes, timeToLive: Duration = .seconds(10), timeout: Duration? = nil,
+        onRenewal: (@Sendable (_ deadline: ContinuousClock.Instant) -> Void)? = nil,
+        _ work: @escaping @Sendable (_ token: Revision) async throws -> Value
+    ) async throws -> Value {
+        let holder = LockHolder(name: name.keyValueBytes, timeToLive: timeToLive, timeout: timeout, seed: .seed)
+        var driver = LockDriver(holder, store: self) { token, _ in try await work(token) }
+        driver.onRenewal = onRenewal
+        return try await driver.run()
+    }
+
+    /// Runs `work` with a lease that is renewed meanwhile, and revokes the lease afterwards.
+    ///
+    /// Keys that are put with the lease exist for as long as the work runs, and go away if the process dies. If
+    /// renewals fail, `work` is cancelled before the lease can end.
+    /// - Throws: The error of `work`. ``KeyValueError/Code/leaseLost`` if the lease was lost before `work` returned.
+    public func withLease<Value: Sendable>(
+        timeToLive: Duration = .seconds(10), _ work: @escaping @Sendable (LeaseID) async throws -> Value
+    ) async throws -> Value {
+        let holder = LockHolder(prefix: nil, timeToLive: timeToLive, seed: .seed)
+        return try await LockDriver(holder, store: self) { _, lease in try await work(lease) }.run()
+    }
+}
+
+extension UInt64 {
+    /// A new seed for a ``LockHolder``.
+    static var seed: UInt64 { .random(in: .min ... .max) }
+}
