@@ -11,7 +11,7 @@ struct RecoveryTests {
         RaftRecovery(Tally(), as: id, storage: .lmdb(at: "\(directory.path)/\(id)"))
     }
 
-    @Test("One survivor goes on alone with its data, once its cluster is confirmed (Q1)")
+    @Test("One survivor goes on with its data once its cluster is confirmed, and others join it (Q1)")
     func lostQuorum() async throws {
         let nodes = try await Embedded.cluster(in: directory)
         #expect(try await nodes[1].raft.propose(7) == 7)
@@ -32,7 +32,16 @@ struct RecoveryTests {
         let survivor = try await Embedded(status.node, of: [1, 2, 3], in: directory)
         #expect(try await survivor.raft.wait(for: .role(.leader)).cluster == new)
         #expect(try await survivor.raft.propose(1) == 8)
-        try await survivor.running.stop()
+
+        // Another node joins without its data and its mark, although it too names the first members.
+        let id = await nodes[2].raft.status().node
+        for name in ["\(id)", "\(id).mark"] {
+            #expect(rename("\(directory.path)/\(name)", "\(directory.path)/old-\(name)") == 0)
+        }
+        let other = try await Embedded(id, of: [1, 2, 3], in: directory)
+        try await survivor.raft.change([.add(id, addresses: [directory.socket("\(id)")])])
+        #expect(try await other.raft.query("total") == 8)
+        for node in [survivor, other] { await node.raft.shutdown() }
     }
 
     @Test(
