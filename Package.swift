@@ -73,7 +73,7 @@ let sources: [Target] = [
         core + sockets + [
             "RaftService", "RaftTracingJournald", "RaftTracingSpans", "RaftMetricsExport", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
-            nioHTTP1, metrics, arguments, lifecycle, signals, logging, yams,
+            nioHTTP1, arguments, lifecycle, signals, logging, yams,
         ]),
     program("raftd", ["RaftDaemon", "RaftKeyValue"]),
     program("raftctl", core + ["RaftClient", "RaftKeyValue", "RaftPlatform", "RaftTracingSpans", arguments]),
