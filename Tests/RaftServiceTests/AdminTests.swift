@@ -15,7 +15,9 @@ func raftctl(_ arguments: String..., at node: Embedded) async throws {
 
 @Suite("Operators and clients of an embedded node", .timeLimit(.minutes(1)))
 struct AdminTests {
-    private let directory = try! TemporaryDirectory()
+    private let directory: TemporaryDirectory
+
+    init() throws { directory = try TemporaryDirectory() }
 
     @Test("raftctl works through a follower that does not know the leader's address for clients (W11)")
     func commands() async throws {

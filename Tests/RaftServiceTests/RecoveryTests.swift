@@ -5,7 +5,9 @@ import Testing
 
 @Suite("A new cluster from an embedded node", .timeLimit(.minutes(1)))
 struct RecoveryTests {
-    private let directory = try! TemporaryDirectory()
+    private let directory: TemporaryDirectory
+
+    init() throws { directory = try TemporaryDirectory() }
 
     private func recovery(of id: NodeID) -> RaftRecovery {
         RaftRecovery(Tally(), as: id, storage: .lmdb(at: "\(directory.path)/\(id)"))

@@ -8,7 +8,9 @@ import Testing
 
 @Suite("A node as a service", .timeLimit(.minutes(1)))
 struct ServiceTests {
-    private let directory = try! TemporaryDirectory()
+    private let directory: TemporaryDirectory
+
+    init() throws { directory = try TemporaryDirectory() }
 
     @Test("Three services form a cluster, and the leader hands itself and its work over at a shutdown (M9, T3)")
     func handover() async throws {
