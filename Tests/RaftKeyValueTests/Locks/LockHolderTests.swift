@@ -198,14 +198,15 @@ struct LockHolderTests {
         let (first, second) = (await scene.add(), await scene.add())
         second.network = .slowReplies
         await scene.release(first)
-        await scene.pass(.seconds(3))
+        // The reply that says "you are first" arrives after the lease has ended.
+        await scene.deliverReplies(to: second, then: .slowReplies)
         second.isFrozen = true
         let third = await scene.add()
         await scene.pass(.seconds(11))
         #expect(third.token != nil)
         (second.isFrozen, second.network) = (false, .healthy)
         await scene.settle()
-        #expect(second.token == nil)
+        #expect(second.token == nil && !second.hasEnded)
     }
 
     @Test("After a restore, a waiter from the backup gets a token above all that were given out")
