@@ -1,35 +1,49 @@
 import RaftCore
 import RaftKeyValue
 import RaftTesting
+import TestHelpers
 import Testing
 
 @Suite("The key-value state machine and the conformance suite")
 struct ConformanceTests {
-    @Test("The key-value state machine conforms, and every property is checked (C4, C7)")
+    private struct State: Equatable {
+        let items: [KeyValueItem]
+        let leases: [KeyValueLease]
+        let status: KeyValueStatus
+    }
+
+    @Test("The key-value state machine conforms, and every property is checked (C4, C7, K4)")
     func conforms() async throws {
+        var options = StateMachineConformanceOptions()
+        if !isProving { (options.runs, options.commands) = (1, 120) }
         let report = await StateMachineConformance(
-            make: { KeyValueMachine() }, command: { Self.command(&$0) },
+            options: options, make: { KeyValueMachine() }, command: { Self.command(&$0) },
             queries: [
-                .range(RangeRequest(.all)), .status,
-                .get(key: [5]),
+                .range(RangeRequest(.all, limit: 3, sortTarget: .modRevision)), .get(key: [1]), .status,
+                .range(RangeRequest(.prefix([97]), revision: 5)), .lease(1, withKeys: true), .leases(after: nil),
+                .transaction(KeyValueTransaction(then: [.get(key: [0])])),
             ],
-            state: { Array($0.items) }
+            state: { State(items: Array($0.items), leases: $0.leases, status: $0.status) }
         ).check()
         try report.requireConformance()
         #expect(report.skipped.isEmpty, "\(report)")
     }
 
-    /// Uses few keys, so that commands meet. Some keys are empty: such commands cannot be encoded and never reach the
-    /// log.
     private static func command(_ random: inout SeededRandom) -> KeyValueCommand {
-        func bytes(_ most: Int) -> [UInt8] {
-            (0..<random.index(below: most + 1)).map { _ in UInt8(random.index(below: 8)) }
-        }
-        let key = random.chance(20) ? [] : [UInt8(random.index(below: 6))] + bytes(1)
-        switch random.index(below: 3) {
-        case 0: return .put(key: key, value: bytes(20))
-        case 1: return .delete(key: key)
-        default: return .compareAndSet(key: key, expected: random.chance(300) ? nil : bytes(1), new: bytes(1))
+        var requests = RandomRequests(random: SeededRandom(seed: random.next()))
+        switch random.index(below: 40) {
+        case 0:
+            return .setLimits(
+                KeyValueLimits(
+                    sizeBytes: random.pick([0, 3000]), historyAge: .seconds(random.index(below: 9)),
+                    historyBytes: random.pick([0, 500])))
+        case 1: return .grant(nil, timeToLive: .seconds(3))
+        case 2: return .beginRestore(1)
+        case 3:
+            let item = KeyValueItem(key: requests.key(), createRevision: 2, modRevision: 3, version: 2)
+            return .restore(1, chunk: 0, items: [item])
+        case 4: return .endRestore(1, chunks: 1, keys: 1)
+        default: return requests.command()
         }
     }
 }

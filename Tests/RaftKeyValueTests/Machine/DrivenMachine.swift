@@ -1,0 +1,71 @@
+import RaftCore
+import RaftKeyValue
+import Testing
+
+/// A key-value state machine that gets its time and its ticks from the test.
+struct DrivenMachine {
+    var machine = KeyValueMachine()
+    var now = Duration.zero
+
+    init(_ limits: KeyValueLimits? = nil) throws {
+        if let limits { try apply(.setLimits(limits)) }
+    }
+
+    @discardableResult
+    mutating func apply(_ command: KeyValueCommand) throws -> KeyValueOutput {
+        machine.advance(to: EntryPosition(index: 1, time: now))
+        return try machine.apply(command)
+    }
+
+    /// Puts the key of a number, with a value of `size` bytes.
+    mutating func put(_ number: Int, size: Int = 1, lease: LeaseID? = nil) throws {
+        try apply(.put(key: Self.key(number), value: [UInt8](repeating: 7, count: size), lease: lease))
+    }
+
+    /// Returns why a command is refused; nil if it is applied.
+    mutating func refusal(of command: KeyValueCommand) -> KeyValueError.Code? {
+        do { try apply(command) } catch { return Self.code(of: error) }
+        return nil
+    }
+
+    /// Lets time pass, and applies each timer at its deadline.
+    /// - Returns: The number of timers.
+    @discardableResult
+    mutating func wait(_ time: Duration) throws -> Int {
+        let end = now + time
+        var ticks = 0
+        while let timer = machine.nextTimer, timer.deadline <= end {
+            now = max(now, timer.deadline)
+            try apply(timer.command)
+            ticks += 1
+            try #require(ticks < 1000, "the timer does not move on")
+        }
+        now = end
+        return ticks
+    }
+
+    func snapshotBytes() throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        let sink = SnapshotSink { bytes += $0 }
+        try #require(machine.snapshot()).write(to: sink)
+        try sink.flush()
+        return bytes
+    }
+
+    /// Replaces the state with that of a snapshot, by default its own.
+    mutating func reload(from snapshot: [UInt8]? = nil) throws {
+        var rest = try (snapshot ?? snapshotBytes())[...]
+        let source = SnapshotSource(count: UInt64(rest.count)) { count in
+            defer { rest = rest.dropFirst(min(count, 1000)) }
+            return Array(rest.prefix(min(count, 1000)))
+        }
+        try machine.restore(from: source)
+    }
+
+    /// Returns a key of two bytes. Keys sort as their numbers do.
+    static func key(_ number: Int) -> [UInt8] { [UInt8(number >> 8), UInt8(number & 255)] }
+
+    static func code(of error: any Error) -> KeyValueError.Code? {
+        (error as? KeyValueError ?? RaftError(refusal: error).refusal(as: KeyValueError.self))?.code
+    }
+}

@@ -1,0 +1,60 @@
+import RaftTesting
+import TestHelpers
+import Testing
+
+@testable import RaftKeyValue
+
+@Suite("The tree of the key-value state machine")
+struct RowTreeTests {
+    /// Checks the rules of a subtree, and returns its height and its keys.
+    private func check(_ node: TreeNode, isRoot: Bool = true) throws -> (height: Int, keys: [[UInt8]]) {
+        let size = node.rows.count
+        try #require(size <= TreeNode.capacity && size >= (!isRoot ? TreeNode.minimum : node.isLeaf ? 0 : 2))
+        let own = (0..<size).map { [UInt8](node.rows[$0].key) }
+        let below = try node.children.map { try check($0, isRoot: false) }
+        try #require(node.isLeaf || below.count == size && below.allSatisfy { $0.height == below[0].height })
+        for index in below.indices.dropFirst() {
+            try #require(below[index - 1].keys.last?.lexicographicallyPrecedes(own[index]) == true)
+            try #require(!below[index].keys[0].lexicographicallyPrecedes(own[index]))
+        }
+        let keys = node.isLeaf ? own : below.flatMap(\.keys)
+        try #require(node.count == keys.count)
+        return (1 + (below.first?.height ?? 0), keys)
+    }
+
+    @Test(
+        "A tree stays sorted and balanced while it grows and shrinks, and its copies stay as they were (S7)",
+        arguments: [false, true])
+    func growsAndShrinks(inOrder: Bool) throws {
+        var random = SeededRandom(seed: 1)
+        let numbers = 0..<(isProving ? 40_000 : 1500)
+        let steps = (inOrder ? Array(numbers) : numbers.shuffled(using: &random)) + numbers.shuffled(using: &random)
+        var (tree, present) = (RowTree(), Set<Int>())
+        var copies: [(RowTree, Set<Int>)] = []
+        for (step, number) in steps.enumerated() {
+            let key = DrivenMachine.key(number)
+            if present.remove(number) != nil {
+                tree.remove(key)
+            } else {
+                present.insert(number)
+                key.withUnsafeBytes { bytes in
+                    tree.edit(bytes) { rows, index, _ in
+                        rows.write(at: index, key: bytes, payloadBytes: number % 9, large: number % 50 == 0 ? key : nil)
+                        return RowTree.Effect(count: 1)
+                    }
+                }
+            }
+            if (step + 1) % (numbers.count / 4) == 0 { copies.append((tree, present)) }
+        }
+        for (copy, present) in copies {
+            #expect(try check(copy.root).keys == present.sorted().map(DrivenMachine.key))
+            var large: [[UInt8]] = []
+            copy.scan(RowTree.Bounds(), isDescending: true) { row in
+                if let value = row.large, value == [UInt8](row.key) { large.append(value) }
+                return true
+            }
+            #expect(large == present.filter { $0 % 50 == 0 }.sorted(by: >).map(DrivenMachine.key))
+        }
+        #expect(try check(copies[3].0.root).height >= 3 && check(tree.root).height == 1)
+    }
+}
