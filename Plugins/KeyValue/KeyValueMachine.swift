@@ -106,15 +106,15 @@ public struct KeyValueMachine: Sendable {
 
     /// Applies a command, and does a share of the compaction that fits the command's size.
     mutating func execute(_ command: KeyValueCommand) throws(KeyValueError) -> KeyValueOutput {
-        let (revisionBefore, bytesBefore) = (revision, state.bytes)
+        let before = (revision: revision, bytes: state.bytes, historyBytes: state.keys.historyBytes)
         let output = try change(by: command)
         state.keys.commit()
-        if revision > max(revisionBefore, compactedRevision) {
-            retention.record(revisionsFrom: revisionBefore + 1, at: now)
+        if revision > max(before.revision, compactedRevision) {
+            retention.record(revisionsFrom: before.revision + 1, at: now)
         }
         // A change counts for at least `versionOverhead` bytes, and takes two steps. So this frees more than was added.
-        let added = max(0, state.bytes - bytesBefore)
-        retention.sweep(&state, steps: 8 + 4 * added / KeyValueLimits.versionOverhead, at: now)
+        let added = max(0, state.bytes - before.bytes, state.keys.historyBytes - before.historyBytes)
+        retention.sweep(&state, steps: min(4 * added / KeyValueLimits.versionOverhead, Retention.maximumSteps), at: now)
         return output
     }
 
@@ -136,7 +136,7 @@ public struct KeyValueMachine: Sendable {
             guard wanted > compactedRevision else { throw .compacted(wanted, at: compactedRevision) }
             try state.keys.check(readable: wanted)
             state.keys.compact(to: wanted)
-            retention.tick(&state, at: now)
+            retention.sweep(&state, steps: Retention.maximumSteps, at: now)
         case .grant(let id, let timeToLive): return try grant(id, timeToLive: timeToLive)
         case .revoke(let id):
             guard state.leases[id] != nil else { throw .leaseNotFound(id) }

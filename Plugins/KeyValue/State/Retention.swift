@@ -11,6 +11,8 @@ struct Retention: Sendable {
     static var maximumPeriods: Int { 64 }
     /// The pause between two ticks that free memory.
     private static var pause: Int64 { 1_000_000 }
+    /// The most steps of a sweep in one command. They take a few milliseconds.
+    static var maximumSteps: Int { 2048 }
 
     let limits: KeyValueLimits
     /// The age of the limits, or 0 or less for no such rule.
@@ -27,7 +29,10 @@ struct Retention: Sendable {
     }
 
     /// The time of the next tick. Nil when all history is compacted, so an idle store stops to write.
-    var deadline: Int64? { sweepAt ?? periods.first?.end.addingClamped(age) }
+    var deadline: Int64? {
+        guard let expiry = periods.first?.end.addingClamped(age) else { return sweepAt }
+        return min(expiry, sweepAt ?? .max)
+    }
 
     /// Replaces the limits. The history keeps its age as far as that is known.
     mutating func set(_ limits: KeyValueLimits, for keys: KeySpace, at now: Int64) {
@@ -45,14 +50,15 @@ struct Retention: Sendable {
         periods.append(Period(first: first, end: end))
     }
 
-    /// Compacts the history that is too old, and frees a part of the memory.
+    /// Compacts the history that is too old, and frees a part of the memory, if that is due.
     mutating func tick(_ state: inout StoreState, at now: Int64) {
+        guard let deadline, deadline <= now else { return }
         while let period = periods.first, period.end.addingClamped(age) <= now {
             periods.removeFirst()
             state.keys.compact(to: periods.first.map { $0.first - 1 } ?? .max)
         }
         sweepAt = nil
-        sweep(&state, steps: 4096, at: now)
+        sweep(&state, steps: Self.maximumSteps, at: now)
     }
 
     /// Compacts the history that is too large, and frees memory. Asks for a tick if `steps` are not enough.

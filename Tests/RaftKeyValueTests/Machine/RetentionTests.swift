@@ -12,8 +12,8 @@ struct RetentionTests {
         for minute in 0..<150 {
             try store.put(0)
             // The put of minute m has the revision m + 2. A period has less than four minutes.
-            let compacted = store.machine.compactedRevision
-            #expect(compacted <= max(0, minute - 60 + 2) && compacted >= minute - 64 + 2)
+            let compacted = max(1, store.machine.compactedRevision)
+            #expect(compacted <= max(1, minute - 60 + 2) && compacted >= minute - 64 + 2)
             try store.wait(.seconds(60))
         }
         #expect(try store.wait(.seconds(100_000)) <= 17)
@@ -60,7 +60,7 @@ struct RetentionTests {
         try store.apply(.compact(store.machine.revision))
         #expect(store.machine.compactedRevision == 3003 && store.machine.status.historyBytes > 0)
         try store.reload()
-        #expect(try store.wait(.seconds(1)) == 2)
+        #expect(try store.wait(.seconds(1)) == 5)
         #expect(store.machine.status.bytes == KeyValueLimits.versionOverhead + 3)
         // Tombstones and changes are gone too.
         #expect(try store.snapshotBytes().count < 300)
