@@ -5,6 +5,13 @@ extension KeyValueOutput {
     public func encoded() -> [UInt8] {
         var writer: KeyValueWriter
         switch self {
+        case .put(let result) where result.previous == nil:
+            // Nearly all outputs are this one, so it is made in one step.
+            return [UInt8](unsafeUninitializedCapacity: 11) { bytes, count in
+                let raw = UnsafeMutableRawBufferPointer(bytes)
+                (raw[0], raw[1], raw[10], count) = (KeyValueFormat.version, 1, 0, 11)
+                raw.storeBytes(of: result.revision.littleEndian, toByteOffset: 2, as: Int64.self)
+            }
         case .put(let result):
             writer = KeyValueFormat.writer(kind: 1)
             writer.write(result)

@@ -2,8 +2,9 @@
 ///
 /// Changes are added at the end and dropped at the start, so both cost no search, and a snapshot copies whole pages.
 /// Each version names the position of the change that made it, which leads to the version before. A second link skips
-/// back further, as in a Fenwick tree: the change number *n* of a key links to *n* without its lowest set bit. So a key
-/// with a million versions is searched in some hundred steps.
+/// back further. Every eighth change of a key is an anchor, and the others link to the anchor before them. Anchors link
+/// as in a Fenwick tree: number *n* to *n* without its lowest set bit. So a key with a million versions is searched in
+/// some hundred steps, and only every eighth put reads old changes, which are seldom in the processor's cache.
 struct History: Sendable {
     /// A view of one change, valid as long as its ``Row``. The payload is the revision, the skip link, and the replaced
     /// version.
@@ -29,6 +30,8 @@ struct History: Sendable {
         init(copying page: Page) { rows = PackedRows(0..<page.rows.count, of: page.rows, spare: 512) }
     }
 
+    /// The distance of two anchors, in changes of their key.
+    static var stride: UInt32 { 8 }
     private static var pageCount: Int { PackedRows.maximumCount }
     private static var groupCount: Int { 128 }
 
@@ -120,8 +123,8 @@ struct History: Sendable {
     /// - Parameter replaced: The version before, or nil for a key that the tree does not have.
     mutating func append(key: UnsafeRawBufferPointer, revision: Revision, isDeletion: Bool, replaced: KeyVersion?) {
         let header = replaced?.header ?? KeyVersion.Header()
-        var skip = header.position
-        for _ in 0..<(header.changes &+ 1).trailingZeroBitCount {
+        var skip = header.anchor
+        for _ in 0..<max(0, (header.changes &+ 1).trailingZeroBitCount - Self.stride.trailingZeroBitCount) {
             skip = skip >= first && skip < end ? self[skip].skip : 0
         }
         var flags = isDeletion ? Row.Flags.deletion : Row.Flags(rawValue: 0)
@@ -153,7 +156,7 @@ struct History: Sendable {
         let size = tail.rows.byteCount
         // A page keeps its memory for long, so it gives back what it does not need.
         groups[groups.count - 1].append(tail.rows.spareBytes > size / 8 ? Page(copying: tail) : tail)
-        tail = Page(capacity: size)
+        tail = Page(capacity: size + size / 16)
     }
 
     /// Frees the large value that a change has replaced, if there is one.

@@ -83,6 +83,7 @@ struct KeySpace: Sendable {
                 header.lease = lease?.rawValue ?? 0
                 header.position = history.end
                 header.changes &+= 1
+                if header.changes % History.stride == 0 { header.anchor = history.end }
 
                 history.append(key: key, revision: revision, isDeletion: value == nil, replaced: old)
                 rows.write(header, key: key, value: value, at: index, replacing: isFound)

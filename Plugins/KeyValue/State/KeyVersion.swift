@@ -4,7 +4,7 @@
 struct KeyVersion {
     /// The numbers of a version. In a tombstone, `modRevision` is that of the delete, or 0 before the first put.
     struct Header {
-        static var bytes: Int { 44 }
+        static var bytes: Int { 52 }
 
         var modRevision: Revision = 0
         var createRevision: Revision = 0
@@ -13,6 +13,8 @@ struct KeyVersion {
         var lease: Int64 = 0
         /// The position in the history of the change that made this version, or 0.
         var position = 0
+        /// The position of the latest change whose number is a multiple of ``History/stride``, or 0.
+        var anchor = 0
         /// The number of changes of the key, deletes included. It may wrap around.
         var changes: UInt32 = 0
 
@@ -24,7 +26,8 @@ struct KeyVersion {
             version = start.number(at: 16)
             lease = start.number(at: 24)
             position = Int(truncatingIfNeeded: start.number(at: 32, as: Int64.self))
-            changes = start.number(at: 40)
+            anchor = Int(truncatingIfNeeded: start.number(at: 40, as: Int64.self))
+            changes = start.number(at: 48)
         }
 
         func store(at start: UnsafeMutableRawPointer) {
@@ -33,7 +36,8 @@ struct KeyVersion {
             start.store(version, at: 16)
             start.store(lease, at: 24)
             start.store(Int64(position), at: 32)
-            start.store(changes, at: 40)
+            start.store(Int64(anchor), at: 40)
+            start.store(changes, at: 48)
         }
     }
 

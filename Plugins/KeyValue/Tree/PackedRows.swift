@@ -117,7 +117,8 @@ struct PackedRows: ~Copyable {
 
     private mutating func insertEmptyRow(at index: Int) {
         precondition(index >= 0 && index <= count && count < Self.maximumCount)
-        (offsets + index + 1).update(from: offsets + index, count: count - index + 1)
+        if index < count { (offsets + index + 2).update(from: offsets + index + 1, count: count - index) }
+        offsets[index + 1] = offsets[index]
         if let largeValues {
             // The slot after the last row holds nil, so it can be overwritten.
             (largeValues + index + 1).moveInitialize(from: largeValues + index, count: count - index)
@@ -132,7 +133,7 @@ struct PackedRows: ~Copyable {
         let growth = size - (end - Int(offsets[index]))
         guard growth != 0 else { return }
         reserve(byteCount + growth)
-        (base + end + growth).copyMemory(from: base + end, byteCount: byteCount - end)
+        if end < byteCount { (base + end + growth).copyMemory(from: base + end, byteCount: byteCount - end) }
         let (later, shift) = (offsets + index + 1, UInt32(truncatingIfNeeded: growth))
         for step in 0..<count - index { later[step] &+= shift }
     }
