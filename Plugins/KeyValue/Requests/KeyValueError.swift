@@ -1,6 +1,7 @@
 /// The reason why a request was refused, or cannot be encoded or decoded. The description is one line.
 ///
-/// A refusal carries it as its value: ask a `RaftError` for `refusal(as: KeyValueError.self)`.
+/// A refusal carries it as its value: ask a `RaftError` for `refusal(as: KeyValueError.self)`. A request that is too
+/// long to be encoded is refused with the description alone; `encoded()` throws the value.
 public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
     /// The kind of an error.
     public struct Code: RawRepresentable, Hashable, Sendable, Codable, CustomStringConvertible {

@@ -10,6 +10,8 @@ struct EventPage {
 extension KeyValueMachine {
     /// The size and the number of changes at which a revision is split. Commands wait while a page is made.
     private static var largestRevision: (bytes: Int, changes: Int) { (4 << 20, 50_000) }
+    /// The work of finding a replaced version, in visited changes. It reads memory that is far apart.
+    private static var searchWork: Int { 20 }
 
     /// Returns the events of `span` from a revision on. A revision in the future gives an empty page.
     ///
@@ -17,7 +19,8 @@ extension KeyValueMachine {
     /// - Parameters:
     ///   - skipped: The number of changes of `start` that earlier pages have visited.
     ///   - maxBytes: The bound for the size of the items.
-    ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included.
+    ///   - maxWork: The bound for the number of changes that are visited, those outside of `span` included. An event
+    ///     whose key has changed again counts for more.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
     func events(
         in span: KeySpan, from start: Revision, skipping skipped: Int = 0, withPrevious: Bool,
@@ -29,13 +32,13 @@ extension KeyValueMachine {
         var page = EventPage(next: max(start, revision + 1))
         var begin = (position: history.position(of: start), size: 0)
         let first = min(begin.position + skipped, history.end)
-        var size = 0
+        var (size, searches) = (0, 0)
         var last: Revision?
         for position in first..<history.end {
             let change = history[position]
             if let last, change.revision != last {
                 begin = (position, size)
-                if size >= maxBytes || position - first >= maxWork {
+                if size >= maxBytes || position - first + Self.searchWork * searches >= maxWork {
                     page.next = change.revision
                     break
                 }
@@ -51,6 +54,7 @@ extension KeyValueMachine {
             var event = KeyValueEvent(.delete, KeyValueItem(key: key, modRevision: change.revision))
             if !change.isDeletion, let version = state.keys.find(key, at: change.revision) {
                 event = KeyValueEvent(.put, version.item())
+                if !version.isPresent { searches += 1 }
             }
             size += KeyValueLimits.versionOverhead + key.count + event.item.value.count
             if withPrevious, change.revision > compactedRevision, !change.replaced.isTombstone {

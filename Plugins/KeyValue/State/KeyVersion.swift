@@ -55,6 +55,8 @@ struct KeyVersion {
 
     var header: Header { Header(at: row.payload + offset) }
     var isTombstone: Bool { row.isTombstone }
+    /// Whether the version is in the tree, and not in the history.
+    var isPresent: Bool { offset == 0 }
 
     /// The header and the inline value.
     var bytes: UnsafeRawBufferPointer {
