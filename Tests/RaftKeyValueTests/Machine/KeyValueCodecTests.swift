@@ -19,8 +19,8 @@ struct KeyValueCodecTests {
 
     /// Checks that messages are read back, that other lengths are refused, and that other bytes cause no trap.
     private func check<Message: Equatable>(
-        _ messages: [Message], _ encode: (Message) throws -> [UInt8],
-        _ decode: (UnsafeRawBufferPointer) throws -> Message
+        _ messages: [Message], encode: (Message) throws -> [UInt8],
+        decode: (UnsafeRawBufferPointer) throws -> Message
     ) throws {
         var random = SeededRandom(seed: 1)
         for message in messages {
@@ -49,7 +49,8 @@ struct KeyValueCodecTests {
                 leases: [KeyValueLease(id: 1, timeToLive: .seconds(2), deadline: .zero)]),
         ]
         try check(
-            commands + (1...60).map { _ in requests.command() }, { try $0.encoded() }, KeyValueCommand.init(decoding:))
+            commands + (1...60).map { _ in requests.command() }, encode: { try $0.encoded() },
+            decode: KeyValueCommand.init(decoding:))
         var skipping = RangeRequest(.all)
         skipping.skip = 3
         let queries: [KeyValueQuery] = [
@@ -57,8 +58,8 @@ struct KeyValueCodecTests {
             .leases(after: -2), .status,
         ]
         try check(
-            queries + (1...30).map { _ in .range(requests.range()) }, { try $0.encoded() },
-            KeyValueQuery.init(decoding:))
+            queries + (1...30).map { _ in .range(requests.range()) }, encode: { try $0.encoded() },
+            decode: KeyValueQuery.init(decoding:))
     }
 
     @Test("Outputs and answers are read back, and damaged ones never cause a trap (V15, N2)")
@@ -68,7 +69,7 @@ struct KeyValueCodecTests {
             .transaction(Self.result), .granted(Self.lease, revision: 1), .renewed([nil, .seconds(2)], revision: 1),
             .done(revision: 1), .restoring(next: 1), .restored(before: 1, after: 2), .noRestoration,
         ]
-        try check(outputs, { $0.encoded() }, KeyValueOutput.init(decoding:))
+        try check(outputs, encode: { $0.encoded() }, decode: KeyValueOutput.init(decoding:))
         var store = try DrivenMachine()
         for number in [1, 1, 2, 3] { try store.put(number) }
         try store.apply(.compact(2))
@@ -76,7 +77,7 @@ struct KeyValueCodecTests {
             .range(Self.page), .transaction(Self.result), .lease(Self.lease, revision: 1), .lease(nil, revision: 1),
             .leases([1, 2], more: true, revision: 3), .status(store.machine.status),
         ]
-        try check(answers, { $0.encoded() }, KeyValueAnswer.init(decoding:))
+        try check(answers, encode: { $0.encoded() }, decode: KeyValueAnswer.init(decoding:))
     }
 
     @Test("The commands in a log keep their bytes")
