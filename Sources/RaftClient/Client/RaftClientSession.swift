@@ -1,5 +1,5 @@
 public import RaftCore
-public import RaftMembership
+package import RaftMembership
 import Synchronization
 
 /// A client session, which applies each of its commands exactly once, however often it is sent (D§6.3, rule W4).

@@ -1,5 +1,3 @@
-public import RaftMembership
-
 /// A replicated state machine, wherever it runs: your own ``Raft`` node, a daemon's node, or a cluster behind a client.
 ///
 /// Write code that uses a state machine against this protocol, and it works in all three places. It need not know which

@@ -1,0 +1,95 @@
+import RaftCore
+import RaftTesting
+import TestHelpers
+import Testing
+
+@Suite("The guide to streams", .timeLimit(.minutes(1)))
+struct StreamsArticleTests {
+    struct Chat: StateMachine, Codable {
+        struct Message: Codable { var room, text: String }
+        struct Cursor: Codable {
+            var room: String
+            var after: Int64
+        }
+
+        /// The last hundred messages of all rooms.
+        private var messages: [Message] = []
+        /// The number of messages that were ever sent.
+        private(set) var streamPosition: Int64 = 0
+
+        mutating func apply(_ message: Message) {
+            messages = messages.suffix(99) + [message]
+            streamPosition += 1
+        }
+
+        func answer(_ cursor: Cursor) throws -> [String] {
+            guard cursor.after >= streamPosition - Int64(messages.count) else { throw CommandRefused("too old") }
+            let new = messages.suffix(Int(max(0, streamPosition - cursor.after)))
+            return new.filter { $0.room == cursor.room }.map(\.text)
+        }
+
+        func stream(_ cursor: Cursor, after wakeUp: StreamWakeUp) throws -> StreamPart<Cursor, [String]> {
+            var cursor = cursor
+            switch wakeUp {
+            case .unknown: break
+            case .changed(let position): cursor.after = max(cursor.after, position)
+            case .idle: cursor.after = max(cursor.after, streamPosition)
+            }
+            let texts = try answer(cursor)
+            cursor.after = max(cursor.after, streamPosition)
+            return StreamPart(texts.isEmpty ? nil : texts, next: cursor, waitingFor: .key(Array(cursor.room.utf8)))
+        }
+
+        func changedKeys(after position: Int64) -> [[UInt8]]? { messages.suffix(1).map { Array($0.room.utf8) } }
+    }
+
+    private struct Counter: StateMachine {
+        var total = 0
+
+        mutating func apply(_ amount: Int) { total += amount }
+        func answer(_ question: String) -> Int { total }
+    }
+
+    @Test("A state machine without code for streams gives its answer after each change")
+    func plain() async throws {
+        let counter = TestCluster(Counter())
+        var shown: [Int] = []
+        func show(_ total: Int) async throws {
+            shown.append(total)
+            if total < 2 { try await counter.propose(1) } else { counter.failure = RaftError(.stopped, "the end") }
+        }
+        do {
+            for try await total in counter.stream("total") {
+                try await show(total)
+            }
+        } catch let error as RaftError {
+            #expect(error.code == .stopped)
+        }
+        #expect(shown == [0, 1, 2])
+    }
+
+    @Test("A quiet room outlives the history of the others, and a reader that is too slow is told so")
+    func chat() async throws {
+        let chat = TestCluster(Chat())
+        _ = try await chat.propose(batch: ["quiet", "busy"].map { Chat.Message(room: $0, text: "hello") })
+        var quiet = chat.stream(Chat.Cursor(room: "quiet", after: 0)).makeAsyncIterator()
+        var busy = chat.stream(Chat.Cursor(room: "busy", after: 0)).makeAsyncIterator()
+        #expect(try await quiet.next() == ["hello"])
+        #expect(try await busy.next() == ["hello"])
+        for _ in 0..<200 { try await chat.propose(Chat.Message(room: "busy", text: "noise")) }
+        try await chat.propose(Chat.Message(room: "quiet", text: "still there?"))
+        #expect(try await quiet.next() == ["still there?"])
+        let error = await #expect(throws: RaftError.self) { try await busy.next() }
+        #expect(error?.message == "too old")
+    }
+
+    @Test("Its examples are word for word in the tests")
+    func examples() throws {
+        let article = try Article("Sources/RaftCore/Documentation.docc/Streams.md")
+        let source = try Article("Tests/RaftTestingTests/StreamsArticleTests.swift")
+        #expect(article.examples.count == 2)
+        for example in article.examples {
+            #expect(source.holds(example), "not compiled as it stands:\n\(example)")
+        }
+    }
+}
