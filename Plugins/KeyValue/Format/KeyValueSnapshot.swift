@@ -12,7 +12,7 @@ import RaftCore
 /// | part | |
 /// |---|---|
 /// | version | 1 byte: `03` |
-/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 leases are to be renewed, 8 a sweep is due, 16 restarted |
+/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 leases to be renewed, 8 a sweep is due, 16 restarted |
 /// | limits | size, age of the history, size of the history |
 /// | sweep | its time, if one is due |
 /// | restart | the wall clock of the last restore or recovery in microseconds, if there was one |
