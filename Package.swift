@@ -76,7 +76,11 @@ let sources: [Target] = [
             nioHTTP1, arguments, lifecycle, signals, logging, yams,
         ]),
     program("raftd", ["RaftDaemon", "RaftKeyValue"]),
-    program("raftctl", core + ["RaftClient", "RaftKeyValue", "RaftPlatform", "RaftTracingSpans", arguments]),
+    program(
+        "raftctl",
+        core + ["RaftClient", "RaftKeyValue", "RaftPlatform", "RaftTracingSpans", "CRaftProcess", arguments],
+        exclude: ["CRaftProcess"]),
+    .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
 
     // Threads, clocks and random numbers.
     module("RaftPlatform"),
@@ -92,7 +96,7 @@ let sources: [Target] = [
 ]
 
 /// The modules that only other modules of this package import.
-let hidden = ["RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum", "CRaftCrashRecorder"]
+let hidden = ["RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum", "CRaftProcess", "CRaftCrashRecorder"]
 
 // MARK: What only developers build
 
@@ -234,8 +238,10 @@ let package = Package(
     return .target(name: name, dependencies: dependencies + [library], exclude: [c], swiftSettings: settings)
 }
 
-@MainActor func program(_ name: String, _ dependencies: [Target.Dependency], in path: String? = nil) -> Target {
-    .executableTarget(name: name, dependencies: dependencies, path: path, swiftSettings: settings)
+@MainActor func program(
+    _ name: String, _ dependencies: [Target.Dependency], in path: String? = nil, exclude: [String] = []
+) -> Target {
+    .executableTarget(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: settings)
 }
 
 @MainActor func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {

@@ -54,6 +54,7 @@ done
 
 for id in 1 2 3; do
     curl --silent --show-error --fail --unix-socket "$directory/$id.metrics.sock" http://node/metrics >"$directory/$id.http"
+    grep -q '^keyvalue_keys ' "$directory/$id.http" || { echo "node $id has no metrics of its state machine"; status=1; }
     check "node $id over HTTP" "$directory/$id.http"
     at "$id" metrics >"$directory/$id.raftctl"
     check "node $id from raftctl" "$directory/$id.raftctl"

@@ -5,6 +5,7 @@ import Glibc
 @main
 enum Program {
     static func main() async {
+        if var lockGuard = LockGuard(arguments: CommandLine.arguments) { lockGuard.run() }
         // If the reader of the output has closed it, `write` returns an error instead of ending the process.
         signal(SIGPIPE, SIG_IGN)
         do {
@@ -20,6 +21,10 @@ enum Program {
             CommandTrace.end(failure.message)
             StandardOutput.writeError("raftctl: \(failure.message)\n")
             exit(failure.status.rawValue)
+        } catch let code as ExitCode {
+            // The command of `raftctl lock` has failed, and has said why.
+            CommandTrace.end("the command exited with \(code.rawValue)")
+            exit(code.rawValue)
         } catch {
             CommandTrace.end("\(error)")
             // The parser also throws to print help and the version, which go to standard output.

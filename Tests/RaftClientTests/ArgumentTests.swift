@@ -48,7 +48,10 @@ struct ArgumentTests {
             ["get", "k", "--output", "xml"], ["bootstrap"], ["bootstrap", "--member", "1=nowhere"],
             ["bootstrap", "--member", "1=unix:/a", "--member", "1=unix:/b"], ["cas", "k", "-", "-"],
             ["put", "k", "v", "w"], ["member", "remove", "3", "--expect", "9"], ["member", "list", "--expect", "9@2"],
-            ["backup", "--verify", "-"],
+            ["backup", "--verify", "-"], ["get", "k", "--count"], ["get", "k", "--prefix", "--limit", "0"],
+            ["get", "k", "--revision", "0"], ["put", "k", "v", "--ttl", "5s", "--lease", "1"], ["lease", "show", "0"],
+            ["delete", "", "--prefix"], ["delete", "k", "--prefix", "--all"], ["store", "limits", "--size", "1GB"],
+            ["lock", "job"], ["lock", "job", "true"], ["lock", "job", "--ttl", "1s", "--", "true"],
         ])
     func usage(_ arguments: [String]) {
         let error = #expect(throws: (any Error).self) { try Raftctl.parseAsRoot(arguments) }

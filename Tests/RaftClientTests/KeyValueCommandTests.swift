@@ -8,7 +8,7 @@ import Testing
 
 @Suite("raftctl changes a key", .timeLimit(.minutes(1)))
 struct KeyValueCommandTests {
-    private static let done = KeyValueOutput.done(revision: 2).encoded()
+    private static let done = KeyValueOutput.delete(DeleteResult(revision: 2, deleted: 1)).encoded()
 
     private func run(_ arguments: [String], on node: FakeNode) async throws {
         let command = try Raftctl.parseAsRoot(arguments + ["--endpoint", "\(node.address)"])
@@ -52,7 +52,7 @@ struct KeyValueCommandTests {
             case .openSession:
                 .answer(ClientResponse(.session(OpenedSession(id: Samples.session, limits: SessionLimits()))))
             case .proposeInSession where before == 1: .hangUp
-            default: .ok(Self.done)
+            default: .ok(KeyValueOutput.transaction(TransactionResult(revision: 2, succeeded: true)).encoded())
             }
         }
         try await run(["cas", "k", "1", "2"], on: node)

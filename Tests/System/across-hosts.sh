@@ -200,7 +200,7 @@ host 3 systemctl reload raftd@3
 check "node 3 accepts its own certificate again" eventually is_up_to_date 3
 
 say "renewing the certificates under load"
-ctl watch greeting --interval 100ms >"$work/watched" 2>"$work/errors.watch" &
+ctl watch greeting >"$work/watched" 2>"$work/errors.watch" &
 watcher=$!
 start_load renewal 2
 start_counting

@@ -5,6 +5,12 @@ import RaftKeyValue
 enum ValueArgument {
     static func bytes(_ text: String) throws(Failure) -> [UInt8] {
         guard text == "-" else { return Array(text.utf8) }
+        return try standardInput("the value", atMost: KeyValueLimits.valueBytes)
+    }
+
+    /// Reads standard input to its end.
+    /// - Parameter subject: The name of its content in an error.
+    static func standardInput(_ subject: String, atMost limit: Int) throws(Failure) -> [UInt8] {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while true {
@@ -15,8 +21,8 @@ enum ValueArgument {
                 throw Failure(.failed, "standard input cannot be read: \(String(cString: strerror(errno)))")
             }
             bytes += chunk[..<count]
-            guard bytes.count <= KeyValueLimits.valueBytes else {
-                throw Failure(.refused, "the value on standard input is larger than \(KeyValueLimits.valueBytes) bytes")
+            guard bytes.count <= limit else {
+                throw Failure(.refused, "\(subject) on standard input is larger than \(limit) bytes")
             }
         }
     }

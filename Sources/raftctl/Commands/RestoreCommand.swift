@@ -79,8 +79,10 @@ struct RestoreCommand: AsyncParsableCommand {
     private func refuseForeign(_ header: BackupHeader, _ client: RaftClient) async throws(Failure) {
         let status = try await asking { () async throws(RaftError) in try await client.status() }
         guard let cluster = status.cluster, cluster != header.snapshot.cluster else { return }
-        let first = try await KeyValueCalls(client).answer(.status, .linearizable)
-        if case .status(let store) = first, store.keys == 0 { return }
+        let present = try await asking { () async throws(RaftError) in
+            try await client.machine(KeyValueMachine.self).query(.status)
+        }
+        if case .status(let store) = present, store.keys == 0 { return }
         throw Failure(
             .refused,
             "\(file) is a backup of cluster \(header.snapshot.cluster), called \(header.clusterName), and would "

@@ -23,21 +23,19 @@ struct CompareAndSetCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let machine = try global.keyValue()
-        // Sent in a session, because a later read could not show whether this command set the value.
-        let (output, index) = try await machine.apply(
-            .compareAndSet(
-                key: Array(key.utf8), expected: try ValueArgument.bytes(old), new: try ValueArgument.bytes(new)),
-            isRepeated: true)
-        await machine.close()
-        if case .transaction(let result) = output, !result.succeeded {
-            guard case .range(let found) = result.results.first, let current = found.items.first?.value else {
+        let command = KeyValueCommand.compareAndSet(
+            key: Array(key.utf8), expected: try ValueArgument.bytes(old), new: try ValueArgument.bytes(new))
+        try await global.withKeyValue { calls in
+            // Sent in a session, because a later read could not show whether this command set the value.
+            let change = try await calls.apply(command, isRepeated: true)
+            guard case .transaction(let result) = change.output else { throw Failure.unexpectedAnswer }
+            if result.succeeded { return try global.show(change) }
+            guard case .range(let found)? = result.results.first, let current = found.items.first?.value else {
                 throw Failure(.refused, "nothing was changed: key \(key) does not exist")
             }
             let shown = String(decoding: escaped(Array(current.prefix(100))), as: UTF8.self)
             let rest = current.count > 100 ? "…" : ""
             throw Failure(.refused, "nothing was changed: the value of key \(key) is \(shown)\(rest)")
         }
-        try global.show(index)
     }
 }

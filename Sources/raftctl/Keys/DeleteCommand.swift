@@ -4,21 +4,39 @@ import RaftKeyValue
 /// The command `raftctl delete`.
 struct DeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Removes a key; prints the index in the log.",
-        discussion: "Exits 2 if the key does not exist.")
+        commandName: "delete", abstract: "Removes a key, or all keys with a prefix; prints the index in the log.",
+        discussion: """
+            Exits 2 if no key was removed. With --output json, the result also has the revision and the number of \
+            removed keys.
+            """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     @Argument(help: "The key.")
     var key: String
 
-    func run() async throws {
-        let machine = try global.keyValue()
-        let (output, index) = try await machine.apply(.delete(key: Array(key.utf8)))
-        await machine.close()
-        if case .delete(let result) = output, result.deleted == 0 {
-            throw Failure(.keyNotFound, "key not found: \(key)")
+    @Flag(help: "Remove all keys that begin with the key, in one step.")
+    var prefix = false
+
+    @Flag(help: "With --prefix: allow an empty prefix, which removes all keys.")
+    var all = false
+
+    func validate() throws {
+        // An empty variable in a script must not empty the store.
+        guard all == (prefix && key.isEmpty) else {
+            throw ValidationError(
+                "to remove all keys, write delete --prefix --all ''; otherwise name a key or a prefix")
         }
-        try global.show(index)
+    }
+
+    func run() async throws {
+        try await global.withKeyValue { calls in
+            let change = try await calls.apply(.delete(DeleteRequest(KeySpan(key, isPrefix: prefix))))
+            guard case .delete(let result) = change.output else { throw Failure.unexpectedAnswer }
+            guard result.deleted > 0 else {
+                throw Failure(.keyNotFound, prefix ? "no key begins with '\(key)'" : "key not found: \(key)")
+            }
+            try global.show(change, ["deleted": result.deleted])
+        }
     }
 }

@@ -8,13 +8,16 @@ struct KeyValueCalls {
     /// The name of the state machine in the settings of a node.
     static let machine = "keyvalue"
 
-    private let client: RaftClient
+    /// The store, for reads and locks. It does not tell the index of a change in the log.
+    let store: KeyValueStore
+    let client: RaftClient
     /// The session for repeated commands. Opened with the first one.
     private let session: RaftClientSession
 
     init(_ client: RaftClient) {
         self.client = client
         session = client.makeSession()
+        store = KeyValueStore(session.machine(KeyValueMachine.self))
     }
 
     /// Applies a command at most once.
@@ -24,89 +27,88 @@ struct KeyValueCalls {
     func apply(
         _ command: KeyValueCommand, isRepeated: Bool = false
     ) async throws(Failure) -> (output: KeyValueOutput, index: LogIndex?) {
-        let bytes = try Self.coding(.refused) { () throws(KeyValueError) in try command.encoded() }
+        let bytes: [UInt8]
+        do { bytes = try command.encoded() } catch { throw Failure(.refused, "\(error)") }
         let (output, index) = try await asking(isChange: true) { () async throws(RaftError) in
             isRepeated ? try await session.proposeForIndex(bytes) : try await client.proposeForIndex(bytes)
         }
-        return (try Self.decode(output) { try KeyValueOutput(decoding: $0) }, index)
+        do {
+            return (try output.withUnsafeBytes { try KeyValueOutput(decoding: $0) }, index)
+        } catch {
+            throw Failure(.failed, "the answer does not come from a key-value state machine: \(error)")
+        }
     }
 
-    func answer(_ query: KeyValueQuery, _ guarantee: ReadGuarantee) async throws(Failure) -> KeyValueAnswer {
-        let bytes = try Self.coding(.refused) { () throws(KeyValueError) in try query.encoded() }
-        let answer = try await asking { () async throws(RaftError) in
-            try await client.query(bytes, guarantee)
+    /// Creates a lease. If the outcome is unknown, an unused lease may stay until its time is over.
+    func grant(_ timeToLive: Duration) async throws(Failure) -> KeyValueLease {
+        guard case .granted(let lease, _) = try await apply(.grant(nil, timeToLive: timeToLive)).output else {
+            throw .unexpectedAnswer
         }
-        return try Self.decode(answer) { try KeyValueAnswer(decoding: $0) }
-    }
-
-    /// Visits the entries whose keys begin with `prefix`, in byte order. They come in parts of one revision.
-    func list(
-        _ prefix: String, guarantee: ReadGuarantee,
-        part: ([KeyValueItem], _ isLast: Bool) throws(Failure) -> Void
-    ) async throws(Failure) {
-        var next: RangeRequest? = RangeRequest(.prefix(Array(prefix.utf8)))
-        while let request = next {
-            guard case .range(let page) = try await answer(.range(request), guarantee) else {
-                throw Failure(.failed, "unexpected answer: not a list")
-            }
-            next = request.next(after: page)
-            try part(page.items, next == nil)
-        }
+        return lease
     }
 
     func close() async {
         await session.close()
         await client.close()
     }
+}
 
-    private static func decode<Value>(
-        _ bytes: [UInt8], _ body: (UnsafeRawBufferPointer) throws -> Value
-    ) throws(Failure) -> Value {
-        do {
-            return try bytes.withUnsafeBytes { try body($0) }
-        } catch {
-            throw Failure(.failed, "the answer does not come from a key-value state machine: \(error)")
+extension Failure {
+    static var unexpectedAnswer: Failure { Failure(.failed, "unexpected answer from the state machine") }
+
+    /// Returns the failure for an error of a read, a watch or a lock; nil if the error is of no known type.
+    static func of(_ error: any Error) -> Failure? {
+        switch error {
+        case let error as RaftError: Failure(error, isChange: false)
+        case let error as KeyValueError: Failure(error)
+        default: error as? Failure
         }
     }
 
-    private static func coding<Value>(
-        _ status: ExitStatus, _ body: () throws(KeyValueError) -> Value
-    ) throws(Failure) -> Value {
-        do {
-            return try body()
-        } catch {
-            throw Failure(status, "\(error)")
-        }
+    init(_ error: KeyValueError) {
+        let status: ExitStatus =
+            switch error.code {
+            case .leaseNotFound: .keyNotFound
+            case .lockLost: .unknown
+            default: .refused
+            }
+        self.init(status, error.description, code: .refused)
+        refusal = error
     }
+
+    /// Whether the cluster could not answer, so that another attempt may succeed.
+    var isTemporary: Bool { status == .unreachable || status == .unknown || code == .overloaded }
 }
 
 extension GlobalOptions {
-    func keyValue() throws(Failure) -> KeyValueCalls {
-        KeyValueCalls(try client(isOperator: false, machine: KeyValueCalls.machine))
+    /// Runs `body` with a client of the key-value state machine, and then closes the client and its session.
+    func withKeyValue<Value>(_ body: (KeyValueCalls) async throws -> Value) async throws -> Value {
+        let calls = KeyValueCalls(try client(isOperator: false, machine: KeyValueCalls.machine))
+        do {
+            let value = try await body(calls)
+            await calls.close()
+            return value
+        } catch {
+            let failure = Failure.of(error)
+            // Closing the session would wait for another timeout.
+            if failure?.isTemporary == true { await calls.client.close() } else { await calls.close() }
+            throw failure ?? error
+        }
     }
 
-    /// Prints the index of a change in the log.
-    func show(_ index: LogIndex?) throws(Failure) {
+    /// Prints the index of a change in the log. JSON also has the revision, and `more`.
+    func show(_ change: (output: KeyValueOutput, index: LogIndex?), _ more: JSON = [:]) throws(Failure) {
+        var json = more
+        json.add("index", change.index?.rawValue)
+        json.add("revision", change.output.revision)
+        try show(change.index.map { "\($0)\n" } ?? "", json)
+    }
+
+    /// Prints a result in the chosen format.
+    func show(_ text: String, _ json: JSON) throws(Failure) {
         switch output {
-        case .text: try StandardOutput.write(index.map { "\($0)\n" } ?? "")
-        case .json: try StandardOutput.write(json: ["index": index?.rawValue])
+        case .text: try StandardOutput.write(text)
+        case .json: try StandardOutput.write(json: json)
         }
     }
-}
-
-/// Returns bytes in a form that fits on one line. A backslash, a tab and the ends of lines become `\\`, `\t`, `\n` and
-/// `\r`.
-func escaped(_ bytes: [UInt8]) -> [UInt8] {
-    var result: [UInt8] = []
-    result.reserveCapacity(bytes.count)
-    for byte in bytes {
-        switch byte {
-        case UInt8(ascii: "\\"): result += Array(#"\\"#.utf8)
-        case UInt8(ascii: "\t"): result += Array(#"\t"#.utf8)
-        case UInt8(ascii: "\n"): result += Array(#"\n"#.utf8)
-        case UInt8(ascii: "\r"): result += Array(#"\r"#.utf8)
-        default: result.append(byte)
-        }
-    }
-    return result
 }

@@ -1,76 +1,83 @@
 import ArgumentParser
-import RaftClient
-import RaftCore
 import RaftKeyValue
 
 /// The command `raftctl watch`.
 struct WatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch",
-        abstract: "Prints keys and values like list, and then all changes, until interrupted.",
+        abstract: "Prints a key and its value like list, and then each change, until interrupted.",
         discussion: """
-            Each new or changed key has a line with its value. A deleted key has a line without a tab and a value. \
-            With --output json, each line is an object, and the value of a deleted key is null.
+            Each put has a line with the key and its value. A delete has a line without a tab and a value. With \
+            --output json, each line is an object, in which modRevision is the revision of the change, and the value \
+            of a deleted key is null.
 
-            The command reads the keys again every --interval and compares them. If a key changes several times in \
-            between, only the last value is shown. If no node answers, the command reports this on standard error and \
-            continues.
+            No change is missed or repeated, also if nodes fail. If no node answers, the command reports this on \
+            standard error and continues. It exits 4 if a change that it needs was compacted.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
-    @Argument(help: "Only keys with this prefix.")
-    var prefix: String = ""
+    @Argument(help: "The key. (default: all keys)")
+    var key: String?
 
-    @Option(help: ArgumentHelp("The time between two comparisons, such as 200ms or 5s.", valueName: "duration"))
-    var interval = TimeArgument(.seconds(1))
+    @Flag(help: "Watch all keys that begin with the key.")
+    var prefix = false
+
+    @Option(
+        help: ArgumentHelp(
+            "Print the changes from this revision on, and not the present values.", valueName: "revision"))
+    var revision: RevisionArgument?
 
     @OptionGroup var freshness: FreshnessOptions
 
     func run() async throws {
-        let machine = try global.keyValue()
-        var keys = WatchedKeys()
-        var hasLooked = false
+        let span = key.map { KeySpan($0, isPrefix: prefix) } ?? .all
+        try await global.withKeyValue { calls in
+            let store = calls.store.reading(freshness.guarantee)
+            var next = revision?.revision ?? 0
+            if revision == nil {
+                for try await page in store.pages(RangeRequest(span)) {
+                    try show(page.items.map { KeyValueEvent(.put, $0) })
+                    next = page.revision + 1
+                }
+            }
+            try await follow(WatchRequest(span, from: next, reportsProgress: true), in: store)
+        }
+    }
+
+    /// Prints changes until the process is interrupted. Begins again where it was if the cluster cannot be reached.
+    private func follow(_ request: WatchRequest, in store: KeyValueStore) async throws {
+        var request = request
+        var hasBegun = revision == nil
         var isCutOff = false
-        // Runs until the process is interrupted.
         while true {
-            if let failure = await look(machine, &keys) {
-                guard hasLooked, failure.status == .unreachable else { throw failure }
-                keys.abandonLook()
+            do {
+                for try await update in store.watch(request).updates {
+                    if isCutOff { StandardOutput.writeError("raftctl: the keys can be read again\n") }
+                    (hasBegun, isCutOff) = (true, false)
+                    try show(update.events)
+                    switch update {
+                    case .created: break
+                    case .events(_, let last), .progress(let last): request.start = max(request.start ?? 0, last + 1)
+                    }
+                }
+                throw Failure.unexpectedAnswer
+            } catch {
+                guard hasBegun, let failure = Failure.of(error), failure.isTemporary else { throw error }
                 if !isCutOff { StandardOutput.writeError("raftctl: \(failure.message); still trying\n") }
                 isCutOff = true
-            } else {
-                hasLooked = true
-                if isCutOff { StandardOutput.writeError("raftctl: the keys can be read again\n") }
-                isCutOff = false
             }
-            try await Task.sleep(for: interval.duration)
+            try await Task.sleep(for: .milliseconds(200))
         }
     }
 
-    /// - Returns: The error that ended the pass early, or nil.
-    private func look(_ machine: KeyValueCalls, _ keys: inout WatchedKeys) async -> Failure? {
-        do {
-            try await machine.list(prefix, guarantee: freshness.guarantee) { (entries, isLast) throws(Failure) in
-                try show(keys.add(entries, isLast: isLast))
-            }
-            return nil
-        } catch {
-            return error
-        }
-    }
-
-    private func show(_ changes: [WatchedKeys.Change]) throws(Failure) {
+    private func show(_ events: [KeyValueEvent]) throws(Failure) {
         var bytes: [UInt8] = []
-        for change in changes {
+        for event in events {
             switch global.output {
-            case .text:
-                bytes += escaped(change.key)
-                if let value = change.value { bytes += [UInt8(ascii: "\t")] + escaped(value) }
-            case .json:
-                bytes += try JSON.text(JSON(key: change.key, value: change.value)).utf8
+            case .text: bytes += line(event.item.key, event.kind == .put ? event.item.value : nil)
+            case .json: bytes += try (JSON.text(JSON(event.item, withValue: event.kind == .put)) + "\n").utf8
             }
-            bytes.append(UInt8(ascii: "\n"))
         }
         try StandardOutput.write(bytes)
     }

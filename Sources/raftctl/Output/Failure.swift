@@ -1,5 +1,6 @@
 import RaftClient
 import RaftCore
+import RaftKeyValue
 
 /// The exit codes of `raftctl`.
 enum ExitStatus: Int32 {
@@ -21,6 +22,8 @@ struct Failure: Error {
     let message: String
     /// The client's error code, or nil if the error did not come from a client.
     let code: RaftError.Code?
+    /// The reason of the key-value store, if it has refused the request.
+    var refusal: KeyValueError?
 
     init(_ status: ExitStatus, _ message: String, code: RaftError.Code? = nil) {
         self.status = status
@@ -30,6 +33,10 @@ struct Failure: Error {
 
     /// - Parameter isChange: Whether the request would have changed something, so that an unknown outcome matters.
     init(_ error: RaftError, isChange: Bool) {
+        if let refusal = error.refusal(as: KeyValueError.self) {
+            self.init(refusal)
+            return
+        }
         let status: ExitStatus
         switch error.code {
         case _ where isChange && error.outcome == .unknown: status = .unknown

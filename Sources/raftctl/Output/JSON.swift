@@ -30,6 +30,9 @@ struct JSON: Encodable, ExpressibleByDictionaryLiteral {
         }
     }
 
+    /// Adds a member. One that is nil is written as `null`, whereas an assignment to `members` would remove it.
+    mutating func add(_ name: String, _ value: some Encodable) { members[name] = value }
+
     func encode(to encoder: any Encoder) throws { try members.mapValues(Member.init).encode(to: encoder) }
 
     /// Returns a value as one line without its end. Members are sorted, so that equal results have equal text.

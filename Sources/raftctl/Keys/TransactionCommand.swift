@@ -1,0 +1,78 @@
+import ArgumentParser
+import RaftKeyValue
+import RaftMembership
+
+/// The command `raftctl txn`.
+struct TransactionCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "txn", abstract: "Compares, reads and changes several keys in one step.",
+        discussion: """
+            A transaction is a list of operations, or: if CONDITION [and CONDITION]... then OPERATION... [else \
+            OPERATION...]. For example:
+
+              raftctl txn if value a = 1 and missing b then put a 2 put b 1 else get a
+
+            Conditions: exists KEY; missing KEY; value KEY = VALUE; version KEY = NUMBER; created KEY = REVISION; \
+            modified KEY = REVISION; lease KEY = LEASE (or none). In place of = you can write !=, < or >; quote them \
+            for the shell. For a missing key, a condition on its value is false, and its numbers are 0.
+
+            Operations: put KEY VALUE [lease LEASE]; get KEY; delete KEY; get-prefix PREFIX; delete-prefix PREFIX.
+
+            Without arguments, the words come from standard input. There # begins a comment, and a word in double \
+            quotes may contain spaces and \\\\, \\", \\t, \\n, \\r and \\xFF.
+
+            Prints succeeded or failed with the revision, and then the keys that were read, as list does. Exits 4 if a \
+            condition does not hold; the operations after else have run then.
+            """)
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    @Argument(
+        help: ArgumentHelp("The words of the transaction. Write -- first if one begins with a dash.", valueName: "word")
+    )
+    var words: [String] = []
+
+    func run() async throws {
+        let text =
+            words.isEmpty || words == ["-"]
+            ? try TransactionText(text: try ValueArgument.standardInput("the transaction", atMost: 16 << 20))
+            : TransactionText(arguments: words)
+        let transaction = try text.transaction()
+        let (result, index) = try await global.withKeyValue { try await Self.run(transaction, $0) }
+        switch global.output {
+        case .text:
+            var bytes = Array("\(result.succeeded ? "succeeded" : "failed") at revision \(result.revision)\n".utf8)
+            for case .range(let range) in result.results {
+                for item in range.items { bytes += line(item.key, item.value) }
+            }
+            try StandardOutput.write(bytes)
+        case .json:
+            try StandardOutput.write(json: [
+                "succeeded": result.succeeded, "revision": result.revision, "index": index?.rawValue,
+                "results": result.results.map(Self.json),
+            ])
+        }
+        guard !result.succeeded else { return }
+        let effect = transaction.failure.isEmpty ? "nothing was changed" : "only the operations after else have run"
+        throw Failure(.refused, "a condition does not hold: \(effect)")
+    }
+
+    private static func run(
+        _ transaction: KeyValueTransaction, _ calls: KeyValueCalls
+    ) async throws -> (TransactionResult, LogIndex?) {
+        if transaction.isReadOnly { return (try await calls.store.transaction(transaction), nil) }
+        // Sent in a session, because a later read could not show which branch has run.
+        let (output, index) = try await calls.apply(.transaction(transaction), isRepeated: true)
+        guard case .transaction(let result) = output else { throw Failure.unexpectedAnswer }
+        return (result, index)
+    }
+
+    private static func json(_ result: OperationResult) -> JSON {
+        switch result {
+        case .range(let range): ["operation": "get", "entries": range.items.map { JSON($0) }]
+        case .put: ["operation": "put"]
+        case .delete(let delete): ["operation": "delete", "deleted": delete.deleted]
+        case .transaction: ["operation": "txn"]
+        }
+    }
+}

@@ -1,0 +1,121 @@
+import Foundation
+import RaftClient
+import RaftProcesses
+import TestHelpers
+import Testing
+
+extension ProcessCluster {
+    /// Runs `raftctl` with the words of `line`, which must end with `code`, and returns its output.
+    @discardableResult
+    func output(
+        of line: String, code: Int32 = 0, input: String = "", sourceLocation: SourceLocation = #_sourceLocation
+    ) async throws -> String {
+        let ran = try await raftctl(line.split(separator: " ").map(String.init), input: input)
+        #expect(ran.code == code, "\(line): \(ran.error)", sourceLocation: sourceLocation)
+        #expect(code == 0 ? ran.error.isEmpty : ran.complains(), "\(ran.error)", sourceLocation: sourceLocation)
+        return ran.output
+    }
+
+    /// Runs `raftctl` with the words of `line`, and returns its JSON.
+    func json(of line: String) async throws -> [String: Any] {
+        let text = try await output(of: "--output json " + line)
+        return try #require(JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
+    }
+}
+
+extension RealProcesses {
+    @Suite("Keys, transactions and leases from the command line")
+    struct KeyValueCommandLineTests {
+        @Test("Prefixes, past revisions, pages and compaction")
+        func ranges() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            #expect(try await cluster.json(of: "put a/1 x")["revision"] as? Int == 2)
+            try await cluster.output(of: "txn put a/1 y put a/2 z put b w")
+            #expect(try await cluster.output(of: "get a/1 --revision 2") == "x")
+            #expect(try await cluster.output(of: "get a/ --prefix") == "a/1\ty\na/2\tz\n")
+            #expect(try await cluster.output(of: "get a/ --prefix --count --revision 2") == "1\n")
+            #expect(
+                try await cluster.output(of: "get a/ --prefix --keys-only --limit 1 --output json")
+                    == #"{"entries":[{"createRevision":2,"key":"a/1","lease":null,"modRevision":3,"value":null,"#
+                    + #""version":2}],"count":2,"more":true,"revision":3}"# + "\n")
+            #expect(try await cluster.output(of: "list c --output json") == #"{"entries":[]}"# + "\n")
+            try await cluster.output(of: "get a/2 --revision 2", code: 2)
+            try await cluster.output(of: "get a/2 --revision 4", code: 4)
+            #expect(try await cluster.json(of: "delete a/ --prefix")["deleted"] as? Int == 2)
+            try await cluster.output(of: "delete a/ --prefix", code: 2)
+            for _ in 1...2 { #expect(try await cluster.output(of: "store compact") == "4\n") }
+            try await cluster.output(of: "get b --revision 3", code: 4)
+            try await cluster.output(of: "watch b --revision 3", code: 4)
+
+            // Two of these fill a page.
+            let client = try cluster.client()
+            for number in 1...5 { _ = try await client.put("large/\(number)", String(repeating: "x", count: 400_000)) }
+            let found = try await cluster.json(of: "get large/ --prefix --limit 4")
+            let keys = (found["entries"] as? [[String: Any]])?.map { $0["key"] as? String }
+            #expect(keys == (1...4).map { "large/\($0)" } && found["count"] as? Int == 5)
+            #expect(try await cluster.output(of: "list large/").utf8.count == 5 * 400_009)
+        }
+
+        @Test("A transaction tells which branch has run")
+        func transactions() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            let line = "txn if missing a then put a 1 get a else delete b get a"
+            #expect(try await cluster.output(of: line) == "succeeded at revision 2\na\t1\n")
+            #expect(try await cluster.output(of: line, code: 4) == "failed at revision 2\na\t1\n")
+            let text = #"if modified a = 2 then put a "two\twords" get a"#
+            #expect(try await cluster.output(of: "txn", input: text) == "succeeded at revision 3\na\ttwo\\twords\n")
+            let read = try await cluster.json(of: "txn get a")
+            #expect(read["succeeded"] as? Bool == true && read["index"] is NSNull)
+            #expect(try await cluster.output(of: "txn put a 1 put a 2", code: 4) == "")
+            try await cluster.output(of: "txn put a", code: 64)
+        }
+
+        @Test("The keys of a lease go with it, and a full store refuses puts")
+        func leases() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            try await cluster.output(of: "put brief 1 --ttl 2s")
+            let lease = try #require(try await cluster.json(of: "put a 1 --ttl 1h")["lease"] as? String)
+            try await cluster.output(of: "put b 1 --lease \(lease)")
+            #expect(try await cluster.output(of: "lease keep-alive \(lease) --once") == "1h\n")
+            #expect(try await cluster.output(of: "lease show \(lease)").hasSuffix("\nkeys   2\na\nb\n"))
+            let left = try #require(try await cluster.json(of: "lease show \(lease)")["leftMs"] as? Int)
+            #expect((1...3_600_000).contains(left))
+            try await cluster.output(of: "lease revoke \(lease)")
+            for line in ["lease revoke", "lease show", "lease keep-alive", "put a 1 --lease"] {
+                try await cluster.output(of: "\(line) \(lease)", code: 2)
+            }
+            try await waitUntil("the brief key has gone") { try await cluster.output(of: "list") == "" }
+            #expect(try await cluster.output(of: "lease list") == "")
+
+            #expect(
+                try await cluster.output(of: "store limits --size 1KiB --history-age none")
+                    == "size          1KiB\nhistory-age   none\nhistory-size  256MiB\n")
+            try await cluster.output(of: "store compact")
+            try await cluster.output(of: "put large -", input: String(repeating: "x", count: 2000))
+            try await cluster.output(of: "put small 1", code: 4)
+            let status = try await cluster.json(of: "store status")
+            #expect(status["full"] as? Bool == true && status["keys"] as? Int == 1)
+            let metrics = try await cluster.output(of: "metrics")
+            #expect(metrics.contains("\nkeyvalue_keys 1\n") && metrics.contains("\nkeyvalue_size_limit_bytes 1024\n"))
+        }
+
+        @Test("The examples of the guide work")
+        func guide() async throws {
+            let cluster = try await ProcessCluster.started(size: 1)
+            let guide = contents(of: packageDirectory + "/Sources/RaftDaemon/Documentation.docc/Keys.md")
+            let blocks = guide.components(separatedBy: "```sh\n").dropFirst().map {
+                $0.components(separatedBy: "```")[0]
+            }
+            let script = try ChildProcess(
+                ["sh", "-ec", #"raftctl() { "$0" "$@"; }"# + "\n" + blocks.joined(), programPath("raftctl")],
+                environment: ["RAFTCTL_ENDPOINTS": cluster.clientAddress(1)], output: cluster.path("output"),
+                errors: cluster.path("errors"))
+            #expect(try await script.waitForExit() == 0, "\(contents(of: cluster.path("errors")))")
+            let output = contents(of: cluster.path("output"))
+            #expect(output.contains("bluered{") && output.contains("\nI am holder "), "\(output)")
+            let documented = guide.matches(of: /\| `(keyvalue_\w+)` \| (.*)\. \|/).map { "# HELP \($0.1) \($0.2)" }
+            let published = try await cluster.output(of: "metrics").split(separator: "\n")
+            #expect(published.filter { $0.hasPrefix("# HELP keyvalue_") }.map(String.init) == documented)
+        }
+    }
+}
