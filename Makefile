@@ -92,6 +92,7 @@ switches: deps
 simulations:
 	@$(CHECK) simulate --seeds 1001..1800 --short
 	@$(CHECK) simulate --seeds 1..8
+	@$(CHECK) simulate --workload keyvalue --seeds 1..100 --short
 	@$(CHECK) mutations
 	@$(CHECK) model --nodes 2 --depth 60 --terms 2 --entries 1 --crashes 1 --states 1000000
 	@$(CHECK) model --nodes 3 --depth 30 --terms 2 --entries 1 --states 1000000

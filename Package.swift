@@ -104,8 +104,8 @@ let development: [Target] = [
     // Tools.
     module("RaftProcesses", ["RaftClient", "RaftCore", "RaftMembership", "RaftPlatform"], in: "Tools/RaftProcesses"),
     module(
-        "RaftProof", ["RaftSimulation", "RaftTesting", "RaftCore", "RaftMembership"], in: "Tools/RaftProof",
-        exclude: ["Switches"]),
+        "RaftProof", ["RaftSimulation", "RaftTesting", "RaftCore", "RaftMembership", "RaftKeyValue"],
+        in: "Tools/RaftProof", exclude: ["Switches"]),
     program(
         "raft-check",
         core + [
@@ -151,7 +151,7 @@ let development: [Target] = [
     tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", metricsTestKit]),
     tests("RaftPlatformTests", ["RaftPlatform"]),
     tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
-    tests("RaftSimulationTests", ["RaftProof", "TestHelpers"], exclude: ["Data"]),
+    tests("RaftSimulationTests", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(

@@ -29,6 +29,9 @@ struct SimulateCommand: ParsableCommand {
         help: ArgumentHelp("Run all seeds from a to b.", valueName: "a..b"), transform: SimulateCommand.parseSeeds)
     var seeds: ClosedRange<UInt64>?
 
+    @Option(help: "The state machine and its clients. keyvalue has transactions, leases, watches and locks.")
+    var workload = SeedRun.WorkloadKind.registers
+
     @Option(help: ArgumentHelp("The number of seeds that run at the same time.", valueName: "n"))
     var jobs = 2
 
@@ -111,7 +114,7 @@ struct SimulateCommand: ParsableCommand {
     ) -> (fingerprint: UInt64, failure: SimulationFailure?) {
         do throws(SimulationFailure) {
             let report = try SeedRun.run(
-                seed, requirements: requirements, mutation: mutation, selection: selection,
+                seed, of: workload, requirements: requirements, mutation: mutation, selection: selection,
                 trace: trace ? { print($0) } : nil)
             print(
                 "seed \(seed): \(report.time / 1_000_000_000) s, \(report.completedOperations) operations completed "
@@ -139,6 +142,7 @@ struct SimulateCommand: ParsableCommand {
         var leaderChanges = 0
         var events = 0
         var coverage = Coverage()
+        var counts: [String: Int] = [:]
         var failures: [SimulationFailure] = []
 
         /// Returns the next seed to run, or nil when all were run or enough have failed.
@@ -153,6 +157,7 @@ struct SimulateCommand: ParsableCommand {
             leaderChanges += report.leaderChanges
             events += report.events
             coverage.merge(report.coverage)
+            counts.merge(report.counts, uniquingKeysWith: +)
         }
     }
 
@@ -168,7 +173,7 @@ struct SimulateCommand: ParsableCommand {
         DispatchQueue.concurrentPerform(iterations: jobs) { _ in
             while let seed = totals.withLock({ $0.nextSeed() }) {
                 do throws(SimulationFailure) {
-                    let report = try SeedRun.run(seed, requirements: requirements, mutation: mutation)
+                    let report = try SeedRun.run(seed, of: workload, requirements: requirements, mutation: mutation)
                     totals.withLock { $0.add(report) }
                 } catch {
                     totals.withLock { $0.failures.append(error) }
@@ -185,9 +190,14 @@ struct SimulateCommand: ParsableCommand {
                 + "(\(Int(Double(total.runs) / seconds * 3600)) seeds/h)")
         if let failure = total.failures.first { narrowDown(failure) }
         print("coverage:")
-        let rows =
+        var rows =
             CoveragePoint.allCases.map { ("\($0)", total.coverage[$0], Self.seedsToReach[$0, default: 200]) }
             + FaultKind.allCases.map { ("fault \($0)", total.coverage.faults[$0, default: 0], 200) }
+        if workload == .keyvalue {
+            // The rare situations of consensus are left to the registers, which reach them in less time.
+            rows = rows.map { ($0.0, $0.1, .max) }
+            rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 20) }
+        }
         var missing: [String] = []
         for (name, count, seeds) in rows {
             print("  \(name) \(count)")
@@ -207,7 +217,7 @@ struct SimulateCommand: ParsableCommand {
 
     /// Prints the faults that are needed for a failure, and the command that replays only those.
     private func narrowDown(_ failure: SimulationFailure) {
-        var shrinker = FailureShrinker(failure, requirements: requirements, mutation: mutation)
+        var shrinker = FailureShrinker(failure, of: workload, requirements: requirements, mutation: mutation)
         let smallest = shrinker.shrink()
         print(
             "narrowed down in \(shrinker.runs) runs from \(failure.faults.count) faults within "
@@ -219,6 +229,7 @@ struct SimulateCommand: ParsableCommand {
 
     private func replayCommand(_ seed: UInt64, _ selection: SeedRun.Selection) -> String {
         var command = "raft-check simulate --seed \(seed)"
+        if workload != .registers { command += " --workload \(workload)" }
         if short { command += " --short" }
         if let mutation { command += " --mutation \(mutation)" }
         if let faults = selection.faults {
@@ -228,3 +239,5 @@ struct SimulateCommand: ParsableCommand {
         return command
     }
 }
+
+extension SeedRun.WorkloadKind: ExpressibleByArgument {}

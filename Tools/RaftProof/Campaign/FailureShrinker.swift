@@ -7,6 +7,7 @@ package import RaftSimulation
 /// maximum number of runs was reached. Every link, process, disk and client has its own random source, so removing a
 /// fault does not change the random choices of the rest.
 package struct FailureShrinker {
+    private let workload: SeedRun.WorkloadKind
     private let requirements: SimulationRequirements
     private let mutation: Mutation?
     private let property: String
@@ -18,10 +19,11 @@ package struct FailureShrinker {
     private static let millisecond: UInt64 = 1_000_000
 
     package init(
-        _ failure: SimulationFailure, requirements: SimulationRequirements, mutation: Mutation? = nil,
-        maximumRuns: Int = 400
+        _ failure: SimulationFailure, of workload: SeedRun.WorkloadKind = .registers,
+        requirements: SimulationRequirements, mutation: Mutation? = nil, maximumRuns: Int = 400
     ) {
         self.failure = failure
+        self.workload = workload
         self.requirements = requirements
         self.mutation = mutation
         self.maximumRuns = maximumRuns
@@ -79,7 +81,7 @@ package struct FailureShrinker {
         runs += 1
         do {
             _ = try SeedRun.run(
-                failure.seed, requirements: requirements, mutation: mutation,
+                failure.seed, of: workload, requirements: requirements, mutation: mutation,
                 selection: SeedRun.Selection(faults: Set(numbers), end: end))
             return false
         } catch {

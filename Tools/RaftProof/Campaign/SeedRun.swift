@@ -1,8 +1,17 @@
 package import RaftCore
+import RaftKeyValue
 package import RaftSimulation
 
-/// A seed's run with the simulator's own workload.
+/// A seed's run with one of the workloads of this package.
 package enum SeedRun {
+    /// The state machine of a run, and what its clients do.
+    package enum WorkloadKind: String, CaseIterable, Sendable {
+        /// A few registers. They are cheap, so that many seeds test consensus.
+        case registers
+        /// The key-value store with transactions, leases, watches and locks.
+        case keyvalue
+    }
+
     /// The part of a seed's plan to run: all of it, or what remains after narrowing down a failure.
     package struct Selection: Hashable, Sendable {
         /// The numbers of the faults to run; nil for all.
@@ -21,7 +30,7 @@ package enum SeedRun {
     /// Runs a seed.
     /// - Throws: `SimulationFailure`.
     package static func run(
-        _ seed: UInt64, requirements: SimulationRequirements = .full,
+        _ seed: UInt64, of kind: WorkloadKind = .registers, requirements: SimulationRequirements = .full,
         mutation: Mutation? = nil, selection: Selection = .everything, trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
         var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: true)
@@ -42,6 +51,14 @@ package enum SeedRun {
                 throw SimulationFailure(seed: seed, atStart: error)
             }
             return try simulation.run()
+        }
+        if kind == .keyvalue {
+            // The snapshots are about this much larger than those of the registers.
+            plan.cluster.raft.snapshotChunkBytes *= 50
+            plan.cluster.raft.snapshotRate *= 50
+            // The fastest clients would take most of the time, and leases and locks would see no more faults for it.
+            plan.thinkTime = plan.thinkTime.lowerBound...max(plan.thinkTime.upperBound, 60_000_000)
+            return try run(KeyValueWorkload(KeyValueMachine()))
         }
         let registers = RegisterWorkload(keys: 1 + Int(seed % 5))
         return try seed % 8 == 5 ? run(TimedRegisterWorkload(registers: registers)) : run(registers)
