@@ -25,6 +25,18 @@ struct LogTimeTests {
         return last?.extensions(at: 0)?.leaderTime.map { $0 / millisecond }
     }
 
+    @Test("Stamps count towards the limit of uncommitted bytes (P8, K3)")
+    func limit() throws {
+        var options = RaftOptions()
+        let size = [UInt8]([1]).entrySize + EntryExtensions.timeBytes
+        options.maximumUncommittedBytes = 3 * size - 1
+        var leader = try Self.node(options)
+        leader.lead()
+        leader.settle([2])
+        for _ in 0..<3 { _ = leader.propose([[1]]) }
+        #expect(leader.engine.uncommitted.bytes == 2 * size)
+    }
+
     @Test("A leader stamps its no-op, commands, configurations and heartbeats at the pace of its clock (K3)")
     func stamps() throws {
         var leader = try Self.node()

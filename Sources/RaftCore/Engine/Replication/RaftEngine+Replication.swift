@@ -43,6 +43,7 @@ extension RaftEngine {
         // Accept as many commands as fit under the limit of uncommitted bytes. If nothing is uncommitted, one command
         // of any size is accepted (rule P8).
         var room = options.maximumUncommittedBytes - uncommitted.bytes
+        if times.log.stampsAll { room -= EntryExtensions.timeBytes }
         if uncommitted.count == 0, let first = commands.first { room = max(room, first.entrySize) }
         var bytes = 0
         var count = 0
