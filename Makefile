@@ -203,6 +203,7 @@ core: deps
 	@scripts/describe-core.sh
 
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
+# TABLE=keyvalue is for the key-value store.
 bench: TABLE := standard
 bench: release
 	@$(SWIFT) build -c release --product raft-bench

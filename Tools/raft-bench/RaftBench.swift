@@ -73,10 +73,16 @@ struct RaftBench: AsyncParsableCommand {
     @Option(
         defaultAsFlag: TableKind.standard,
         help: """
-            Runs several benchmarks and prints a table in Markdown: standard, or durable for loads and recoveries of \
-            three processes with storage on disk.
+            Runs several benchmarks and prints a table in Markdown: standard; durable for loads and recoveries of \
+            three processes with storage on disk; or keyvalue for the time and memory of ranges, watches, compaction \
+            and leases.
             """)
     var table: TableKind?
+    @Option(
+        parsing: .upToNextOption,
+        help: "The rows of --table keyvalue. Default: all. The row puts runs three loads of --duration, by default 60s."
+    )
+    var rows: [KeyValueTable.Row] = []
     @Option(
         help: """
             Measures a recovery instead of a load. failover: the time from a crash of the leader to the next \
@@ -87,7 +93,11 @@ struct RaftBench: AsyncParsableCommand {
     @Option(
         name: .customLong("repeat"), help: "The number of repetitions of a scenario. Default: 10 for failover, else 3.")
     var repetitions: Int?
-    @Option(help: "The number of keys in the snapshot of a scenario. Default: 10000 for restart, 1024 for catch-up.")
+    @Option(
+        help: """
+            The number of keys in the snapshot of a scenario, or in the store of --table keyvalue. Default: 10000 for \
+            restart, 1024 for catch-up, 100000 for the table.
+            """)
     var keys: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
@@ -130,11 +140,15 @@ struct RaftBench: AsyncParsableCommand {
     func run() async throws {
         try require(table == nil || scenario == nil, "use either --table or --scenario, not both")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
+        try require(rows.isEmpty || table == .keyvalue, "--rows needs --table keyvalue")
         let runner = BenchRunner(measuresLimit: limit)
         let tables = BenchTable(runner: runner, output: output)
         switch table {
         case .standard: return try await tables.runStandard(duration: duration ?? 3)
         case .durable: return try await tables.runDurable(duration: duration ?? 3)
+        case .keyvalue:
+            return try await KeyValueTable(keys: keys ?? 100_000, duration: duration ?? 60)
+                .run(rows.isEmpty ? KeyValueTable.Row.allCases : rows, output: output)
         case nil: break
         }
         let level = level ?? (scenario == nil ? .inprocess : .processes)

@@ -7,7 +7,7 @@ enum StorageKind: String, CaseIterable, ExpressibleByArgument, Sendable { case m
 /// The transport between the nodes.
 enum TransportKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, unix, tcp }
 /// The benchmarks of a table.
-enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable { case standard, durable }
+enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable { case standard, durable, keyvalue }
 /// The format of the results.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument, Sendable { case text, json }
 

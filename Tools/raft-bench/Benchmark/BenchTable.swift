@@ -51,7 +51,7 @@ struct BenchTable: Sendable {
     }
 
     /// Returns the parameters of writes to three processes of raftd on Unix sockets, with storage on disk.
-    private static func durable(clients: Int, duration: Double) -> BenchParameters {
+    static func durable(clients: Int, duration: Double) -> BenchParameters {
         BenchParameters(
             level: .processes, storage: .lmdb, transport: .unix, clients: clients, size: 256, duration: duration)
     }
@@ -97,5 +97,5 @@ struct BenchTable: Sendable {
         return markdown(cells)
     }
 
-    private static func markdown(_ cells: [String]) -> String { "| " + cells.joined(separator: " | ") + " |" }
+    static func markdown(_ cells: [String]) -> String { "| " + cells.joined(separator: " | ") + " |" }
 }

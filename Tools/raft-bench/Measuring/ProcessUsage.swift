@@ -12,7 +12,8 @@ enum ProcessUsage {
         return children.reduce(seconds(own.ru_utime) + seconds(own.ru_stime)) { $0 + processorSeconds(of: $1) }
     }
 
-    private static func processorSeconds(of process: pid_t) -> Double {
+    /// Returns the user and system time of another process, in seconds.
+    static func processorSeconds(of process: pid_t) -> Double {
         // The second field is the name in parentheses, which can contain spaces. All fields after it are numbers.
         guard let text = contents("/proc/\(process)/stat"), let end = text.lastIndex(of: ")") else { return 0 }
         let fields = text[text.index(after: end)...].split(separator: " ")

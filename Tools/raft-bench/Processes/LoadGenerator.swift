@@ -203,7 +203,7 @@ final class LoadGenerator {
     }
 
     /// Returns a key. All keys have the same length, so that all operations cost the same.
-    private static func key(_ number: Int) -> [UInt8] {
+    static func key(_ number: Int) -> [UInt8] {
         var key = firstKey
         var (rest, position) = (number, key.count)
         while rest > 0 {
