@@ -48,7 +48,8 @@ struct MetricTableTests {
             let names = Set(await node.metricsReport().families.map(\.metric.name))
             // The node has no peers and no certificates.
             let expected = Metric.table.filter { $0.labels.first != "peer" && $0 != .certificateExpiry }.map(\.name)
-            #expect(names == Set(expected))
+            // The state machine adds metrics of its own.
+            #expect(names.filter { !$0.hasPrefix("keyvalue_") } == Set(expected))
             await node.shutdown()
         }
     }
