@@ -57,6 +57,12 @@ final class GuardedCommand: Sendable {
     /// Ends the command, because the lock is lost.
     func abort() { LockGuard.Message(kind: .lost).send(to: socket) }
 
+    /// Ends a guard that has not started the command, and waits for it, so that no orphan is left.
+    func dismiss() async {
+        shutdown(socket, CInt(SHUT_WR))
+        _ = await end
+    }
+
     /// Waits for the end, also in a cancelled task.
     var end: End { get async { await ending.value } }
 

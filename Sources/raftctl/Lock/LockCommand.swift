@@ -63,6 +63,9 @@ struct LockCommand: AsyncParsableCommand {
                 return try await holding.value
             } catch is CancellationError {
                 return await guarded.end
+            } catch {
+                await guarded.dismiss()
+                throw error
             }
         }
         guard !end.wasOverdue else {
