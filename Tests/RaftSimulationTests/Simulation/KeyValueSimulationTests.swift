@@ -2,6 +2,7 @@ import RaftCore
 import RaftKeyValue
 import RaftProof
 import RaftSimulation
+import TestHelpers
 import Testing
 
 /// A few short runs. `make prove` runs many more with `raft-check simulate --workload keyvalue`.
@@ -17,12 +18,13 @@ struct KeyValueSimulationTests {
         return plan
     }
 
-    @Test("Transactions, leases, watches and locks are right under faults, and all their situations occur (K3, K4)")
+    @Test("Transactions, leases, watches and locks are right under faults, and their situations occur (K3, K4)")
     func faults() throws {
-        var missing = Set(KeyValueSituation.allCases.map(\.rawValue))
-        for seed: UInt64 in 1...20 where !missing.isEmpty {
+        let usual: [KeyValueSituation] = [.severalKeysChanged, .keysExpired, .watchResumed, .lockChangedHands]
+        var missing = Set((isProving ? KeyValueSituation.allCases : usual).map(\.rawValue))
+        for seed: UInt64 in 1...20 where seed <= 2 || !missing.isEmpty {
             let simulation = try Simulation(
-                plan(seed: seed, seconds: 15), workload: KeyValueWorkload(KeyValueMachine()))
+                plan(seed: seed, seconds: isProving ? 15 : 10), workload: KeyValueWorkload(KeyValueMachine()))
             missing.subtract(try simulation.run().counts.keys)
         }
         #expect(missing.isEmpty)
@@ -36,7 +38,9 @@ struct KeyValueSimulationTests {
         #expect(runs[0].fingerprint == runs[1].fingerprint && runs[0].counts == runs[1].counts)
     }
 
-    @Test("Each property fails if the store or a holder is broken on purpose", arguments: Flaw.allCases)
+    @Test(
+        "Each property fails if the store or a holder is broken on purpose",
+        arguments: isProving ? Flaw.allCases : [.ignoredComparison, .earlyExpiry, .skippedEvent])
     func detects(_ flaw: Flaw) throws {
         // The model sees some flaws too, and may be the first in a seed.
         for seed: UInt64 in 1...20 {
