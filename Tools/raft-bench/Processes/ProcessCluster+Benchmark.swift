@@ -1,4 +1,5 @@
 import Foundation
+import RaftKeyValue
 import RaftProcesses
 
 extension ProcessCluster {
@@ -18,6 +19,12 @@ extension ProcessCluster {
         defer { cluster.killAll() }
         try cluster.startAll()
         return try await body(cluster)
+    }
+
+    /// Removes the size limit of the store if this number of values would come near it.
+    func makeRoom(forValues count: Int, of size: Int) async throws {
+        guard count * (size + KeyValueLimits.versionOverhead) > KeyValueLimits().sizeBytes / 2 else { return }
+        try await client().store.setLimits(KeyValueLimits(sizeBytes: 0))
     }
 
     /// Connects the members over TCP.

@@ -16,6 +16,7 @@ struct ProcessLevel: Sendable {
 
     private func measure(_ cluster: ProcessCluster, in directory: WorkDirectory) async throws -> Measurement {
         let leader = try await cluster.settledLeader()
+        try await cluster.makeRoom(forValues: LoadGenerator.keyCount, of: parameters.size)
         let address = try RaftAddress(cluster.clientAddress(leader))
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let failures = Failures()

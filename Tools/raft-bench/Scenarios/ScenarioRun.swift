@@ -91,6 +91,7 @@ struct ScenarioRun: Sendable {
 
     /// Writes to the keys in turn, with many clients.
     private func fill(through leader: Int, writes: Int) async throws {
+        try await cluster.makeRoom(forValues: scenario.keys, of: scenario.cluster.size)
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let connections = try await LoadGenerator.connect(
             to: try RaftAddress(cluster.clientAddress(leader)), count: 4, on: eventLoop)
