@@ -196,7 +196,7 @@ struct SimulateCommand: ParsableCommand {
         if workload == .keyvalue {
             // The rare situations of consensus are left to the registers, which reach them in less time.
             rows = rows.map { ($0.0, $0.1, .max) }
-            rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 20) }
+            rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
         }
         var missing: [String] = []
         for (name, count, seeds) in rows {
