@@ -47,19 +47,41 @@ public struct KeyValueWatch: AsyncSequence, Sendable {
     }
 
     /// The updates of a watch. The first one says that the watch has begun.
+    ///
+    /// A very large revision, which the node sends in parts, is gathered in memory and comes in one update.
     public struct Updates: AsyncSequence, Sendable {
         let store: KeyValueStore
         let request: WatchRequest
 
         public func makeAsyncIterator() -> AsyncIterator {
-            AsyncIterator(answers: store.cluster.stream(.watch(request), store.guarantee).makeAsyncIterator())
+            let answers = store.cluster.stream(.watch(request), store.guarantee)
+            return AsyncIterator(answers: answers.makeAsyncIterator(), reportsProgress: request.reportsProgress)
         }
 
         /// A position between two updates.
         public struct AsyncIterator: AsyncIteratorProtocol {
             var answers: RaftStream<KeyValueAnswer>.AsyncIterator
+            let reportsProgress: Bool
+            /// The events of a revision whose rest has not come yet.
+            var incomplete: [KeyValueEvent] = []
 
             public mutating func next() async throws -> WatchUpdate? {
+                while let update = try await nextPart() {
+                    switch update {
+                    case .created: return update
+                    case .progress where incomplete.isEmpty: if reportsProgress { return update }
+                    case .events(_, let through), .progress(let through):
+                        incomplete += update.events
+                        let count = incomplete.prefix { $0.revision <= through }.count
+                        guard count > 0 else { continue }
+                        defer { incomplete = Array(incomplete[count...]) }
+                        return .events(Array(incomplete[..<count]), through: through)
+                    }
+                }
+                return nil
+            }
+
+            private mutating func nextPart() async throws -> WatchUpdate? {
                 let answer: KeyValueAnswer?
                 do { answer = try await answers.next() } catch { throw error.refusalOrSelf }
                 guard let answer else { return nil }

@@ -53,9 +53,11 @@ extension KeyValueMachine {
         let page = try events(
             in: watch.span, from: start, skipping: watch.skipped, withPrevious: watch.withPrevious,
             maxBytes: Self.updateBytes)
+        let endsSplitRevision = watch.skipped > 0 && page.next > start
         (watch.start, watch.skipped) = (page.next, page.skipped)
         let events = watch.omitting.isEmpty ? page.events : page.events.filter { !watch.omitting.contains($0.kind) }
         if !events.isEmpty { return .events(events, through: page.next - 1) }
-        return watch.reportsProgress && page.next == revision + 1 ? .progress(through: revision) : nil
+        let isReported = watch.reportsProgress ? page.next == revision + 1 : endsSplitRevision
+        return isReported ? .progress(through: page.next - 1) : nil
     }
 }

@@ -2,7 +2,8 @@
 ///
 /// The stream's answers are ``KeyValueAnswer/watch(_:)``. They have each change once, in the order of the revisions. If
 /// a change that the watch needs is compacted, the stream throws a refusal with ``KeyValueError/Code/compacted``. The
-/// compaction of changes to other keys does not end a watch that waits.
+/// compaction of changes to other keys does not end a watch that waits, unless its node installs a snapshot. Call
+/// `RaftStream.requestProgress()` now and then to make that rare; a client does so by itself.
 public struct WatchRequest: Hashable, Sendable {
     public var span: KeySpan
     /// The first revision whose changes are wanted; it may be in the future. Nil for the changes from now on.
@@ -37,9 +38,11 @@ public enum WatchUpdate: Hashable, Sendable {
     /// The next events, at least one. The watch has now had all up to `through`.
     ///
     /// A revision is split only if it has more than 4 MiB of events or 50,000 changes. Then `through` is below the
-    /// revision of the last event, until the rest has come. If the rest has no event, only progress shows that.
+    /// revision of the last event, until the rest has come. If the rest has no event, progress shows that, also to a
+    /// watch that has not asked for it. ``KeyValueWatch/updates`` joins the parts.
     case events([KeyValueEvent], through: Revision)
-    /// The news that the watch has had all events up to `through`, which is the present revision.
+    /// The news that the watch has had all events up to `through`. If the watch has asked for it, that is the present
+    /// revision.
     ///
     /// It comes after `RaftStream.requestProgress()`, unless events come instead, and may come at other times. A watch
     /// that starts after the next revision has none.

@@ -187,6 +187,23 @@ struct KeyValueStoreTests {
         #expect(try await store.watch("a/2", from: 3).first { _ in true }?.revision == 3)
     }
 
+    @Test(
+        "A revision that the node sends in parts is one update, also if its last part has no event",
+        arguments: [5, 6] as [UInt8])
+    func largeRevision(watched: UInt8) async throws {
+        // A part ends after five of these values.
+        for key in 1...6 as ClosedRange<UInt8> { try await store.put([key], [UInt8](repeating: 1, count: 1_000_000)) }
+        let revision = try await store.delete(DeleteRequest(.all)).revision
+        let request = WatchRequest(.range(from: [1], to: [watched + 1]), from: revision, withPrevious: true)
+        let update = try await store.watch(request).updates.first { !$0.events.isEmpty }
+        guard case .events(let events, let through)? = update else {
+            Issue.record("the watch has ended")
+            return
+        }
+        #expect(events.map(\.item.key) == (1...watched).map { [$0] })
+        #expect(through == revision)
+    }
+
     @Test("A watch from a compacted revision throws the compacted revision")
     func compactedWatch() async throws {
         try await store.put("a", "1")
