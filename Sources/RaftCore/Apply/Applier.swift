@@ -196,7 +196,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         while let orders = queue.drain() {
             if state.isDurable == nil {
                 recoverDurableState()
-                showTimer()
+                if release.usesTime { showTimer() }
             }
             let heldBefore = state.held.count
             for order in orders { handle(order) }
@@ -315,13 +315,13 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     private func endBatch() -> Bool {
         guard makeDurable() else { return false }
         if state.collectsOutputs { outputs.publish() }
-        showTimer()
+        if release.usesTime { showTimer() }
         return true
     }
 
-    private func showTimer() {
-        if release.usesTime { gauge.show(deadline: machine.nextTimer?.nanoseconds) }
-    }
+    /// Not inlined, because its callers would look up the timer's type also for a state machine without one.
+    @inline(never)
+    private func showTimer() { gauge.show(deadline: machine.nextTimer?.nanoseconds) }
 
     private func drop(_ order: ApplyRequest) {
         switch order {
