@@ -52,7 +52,7 @@ let sources: [Target] = [
     module("RaftTLS", core + ["RaftPlatform", nioCore] + nioSSL),
 
     // Observation.
-    module("RaftTracing", [logging, tracing]),
+    module("RaftTracing", ["RaftPlatform", logging, tracing]),
     module("RaftTracingSpans", ["RaftTracing", "RaftPlatform", tracing]),
     module("RaftTracingJournald", ["RaftTracing", "RaftPlatform"], c: "CSystemd", if: "Journald"),
     .systemLibrary(

@@ -1,10 +1,12 @@
 internal import Logging
+internal import RaftPlatform
 
 extension RaftTracer {
     /// A new tracer that passes events to swift-log, with the label `raft`. A node has one unless it is given another.
     ///
     /// It passes on warnings and errors. In a `RaftService` it passes on everything that the logger's level allows.
-    /// Call `LoggingSystem.bootstrap` before. The node waits for the log handler, so use one that does not block.
+    /// Call `LoggingSystem.bootstrap` before. The log handler runs on a thread of the tracer. If it is too slow, events
+    /// are dropped and counted.
     public static var standard: RaftTracer { standard(Logger(label: "raft")) }
 
     static func standard(_ logger: Logger) -> RaftTracer {
@@ -20,17 +22,31 @@ extension RaftTracer {
 
 /// The sink of a standard tracer. Only the tracer's level applies, so that an operator can change it.
 private struct StandardSink: TraceSink {
-    let logger: Logger
-
     /// The level of the logger.
-    var level: TraceLevel { TraceLevel.allCases.first { Logger.Level($0) == logger.logLevel } ?? .info }
+    let level: TraceLevel
+    /// The default handler of swift-log blocks while nothing reads its pipe. The node must not wait for it.
+    private let writer: BoundedWriter<TraceEvent>
 
-    func record(_ event: TraceEvent) {
-        var logger = logger
-        // Setting a level also overrides those of the handlers behind a multiplexer, so it is not done without need.
-        if Logger.Level(event.level) < logger.logLevel { logger.logLevel = Logger.Level(event.level) }
-        SwiftLogSink(logger).record(event)
+    init(logger: Logger) {
+        @Sendable func write(_ event: TraceEvent) {
+            var logger = logger
+            // Setting a level also overrides those of the handlers behind a multiplexer, so it needs a reason.
+            if Logger.Level(event.level) < logger.logLevel { logger.logLevel = Logger.Level(event.level) }
+            SwiftLogSink(logger).record(event)
+        }
+        level = TraceLevel.allCases.first { Logger.Level($0) == logger.logLevel } ?? .info
+        writer = BoundedWriter(
+            name: "raft-log", capacity: 4096,
+            write: { events in
+                for event in events { write(event) }
+                return 0
+            },
+            report: { write(.recordsDropped($0, because: "swift-log was too slow", at: WallClock.nanoseconds())) })
     }
 
-    func flush() {}
+    var droppedRecords: Int? { writer.totalDropped }
+
+    func record(_ event: TraceEvent) { writer.add(event) }
+
+    func flush() { writer.flush(within: 1_000_000_000) }
 }

@@ -1,5 +1,8 @@
+import Dispatch
+import Logging
 import RaftMemory
 import RaftService
+import TestHelpers
 import Testing
 
 @testable import RaftTracing
@@ -14,13 +17,43 @@ struct LoggingTests {
         let raft = try await Raft.start(
             Tally(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()), tracer: tracer)
         tracer.warning(.handoverFailed, "a warning", fields: [])
-        #expect(notes.all == ["a warning"])
+        await notes.expect(["a warning"])
         try await Running(RaftService(raft)).stop()
-        #expect(notes.all.last == "node 1 has stopped" && tracer.level == .info)
+        #expect(await eventually { notes.all.last == "node 1 has stopped" })
+        #expect(tracer.level == .info)
         // An operator can ask for more than the logger's level.
         tracer.setLevel(.debug)
         tracer.debug(.clientConnected, "a detail", fields: [])
-        #expect(notes.all.last == "a detail")
+        #expect(await eventually { notes.all.last == "a detail" })
+    }
+
+    @Test("A log handler that blocks does not block the standard tracer, which drops events and reports that")
+    func blockedHandler() async {
+        let handler = Blocked(notes: notes)
+        handler.gate.enter()
+        let tracer = RaftTracer.standard(Logger(label: "test") { _ in handler })
+        for _ in 0..<4100 { tracer.warning(.handoverFailed, "a warning", fields: []) }
+        #expect(tracer.droppedRecords == 4)
+        handler.gate.leave()
+        #expect(await eventually { notes.all.contains("4 trace records were dropped because swift-log was too slow") })
+    }
+
+    /// A handler that waits while its gate is entered, like one that writes to a full pipe.
+    private struct Blocked: LogHandler {
+        let notes: Notes
+        let gate = DispatchGroup()
+        var logLevel = Logger.Level.info
+        var metadata: Logger.Metadata = [:]
+
+        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
+            get { metadata[key] }
+            set { metadata[key] = newValue }
+        }
+
+        func log(event: LogEvent) {
+            gate.wait()
+            notes.add("\(event.message)")
+        }
     }
 
     @Test("A tracer of the program keeps its level")

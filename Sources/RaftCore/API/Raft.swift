@@ -124,6 +124,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
         } catch {
             await transport.shutdown()
             storageQueue.stop()
+            // The process may exit at this error.
+            startup.tracer.flush()
             throw error
         }
     }
