@@ -42,6 +42,7 @@ extension KeyValueMachine: StateMachine {
     /// Leases get their whole time to live at the next entry.
     public mutating func beginNewCluster(at wallClock: Duration) {
         restoration = KeyValueRestoration()
+        gateways = []
         restart(at: wallClock)
     }
 

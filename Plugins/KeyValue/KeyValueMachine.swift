@@ -7,6 +7,8 @@ public struct KeyValueMachine: Sendable {
     var state = StoreState()
     var retention = Retention()
     var restoration = KeyValueRestoration()
+    /// The addresses that gateways have published, in the order of their nodes. A new cluster begins without any.
+    public internal(set) var gateways: [GatewayAddresses] = []
     /// Whether all leases get their whole time to live at the next entry.
     var renewsLeases = false
     /// The wall clock at the last restore or recovery, in microseconds; 0 if there was none.
@@ -60,11 +62,31 @@ public struct KeyValueMachine: Sendable {
     }
 
     /// Returns one page of a range. ``RangeRequest/next(after:)`` asks for the next one.
-    public func range(_ request: RangeRequest) throws(KeyValueError) -> RangeResult {
+    /// - Parameter bytes: The size of the items at which the page ends.
+    public func range(
+        _ request: RangeRequest, cutAt bytes: Int = KeyValueLimits.pageBytes
+    ) throws(KeyValueError) -> RangeResult {
         try request.span.checkForm()
         try state.keys.check(readable: request.revision)
-        return state.keys.range(request, cutAt: KeyValueLimits.pageBytes).result
+        return state.keys.range(request, cutAt: bytes).result
     }
+
+    /// Runs a transaction that has only ranges.
+    /// - Parameter bytes: The size of the items above which it is refused.
+    public func read(
+        _ transaction: KeyValueTransaction, atMost bytes: Int = KeyValueLimits.resultBytes
+    ) throws(KeyValueError) -> TransactionResult {
+        var plan = try TransactionPlan(transaction, on: state, sizeLimit: 0)
+        guard transaction.isReadOnly else {
+            throw KeyValueError(.notReadOnly, "a query cannot put or delete; propose the transaction as a command")
+        }
+        plan.room = bytes
+        var copy = state
+        return try plan.run(on: &copy)
+    }
+
+    /// Returns all keys of a lease, in order.
+    public func keys(of lease: LeaseID) -> [[UInt8]] { state.leases.keys(of: lease) }
 
     /// Returns a lease, or nil if it does not exist.
     public func lease(_ id: LeaseID, withKeys: Bool = false) -> KeyValueLease? {
@@ -74,13 +96,7 @@ public struct KeyValueMachine: Sendable {
     func result(of query: KeyValueQuery) throws(KeyValueError) -> KeyValueAnswer {
         switch query {
         case .range(let request): return .range(try range(request))
-        case .transaction(let transaction):
-            var plan = try TransactionPlan(transaction, on: state, sizeLimit: 0)
-            guard transaction.isReadOnly else {
-                throw KeyValueError(.notReadOnly, "a query cannot put or delete; propose the transaction as a command")
-            }
-            var copy = state
-            return .transaction(try plan.run(on: &copy))
+        case .transaction(let transaction): return .transaction(try read(transaction))
         case .lease(let id, let withKeys): return .lease(lease(id, withKeys: withKeys), revision: revision)
         case .watch: return .watch(.created(at: revision))
         case .leases(let after):
@@ -144,6 +160,7 @@ public struct KeyValueMachine: Sendable {
         case .keepAlive(let ids):
             return .renewed(ids.map { state.leases.renew($0, at: now).map { .nanoseconds($0) } }, revision: revision)
         case .setLimits(let limits): retention.set(limits, for: state.keys, at: now)
+        case .publish(let gateway): try gateways.publish(gateway)
         case .tick:
             // Before leases end, so that their revisions are not taken for old ones.
             retention.tick(&state, at: now)

@@ -62,7 +62,7 @@ extension RealProcesses {
             #expect(try await cluster.raftctl(["delete", "a"]).code == 0)
             #expect(try await cluster.raftctl(["delete", "a"]).code == 2)
             let large = try await cluster.raftctl(["put", "big", "-"], input: String(repeating: "x", count: 2 << 20))
-            #expect(large.code != 0 && large.complains(of: "1048576"), "\(large)")
+            #expect(large.code != 0 && large.complains(of: "1572864"), "\(large)")
             #expect(try await cluster.raftctl(["frobnicate"]).code == 64)
             #expect(try await cluster.raftctl(["put", "only-a-key"]).code == 64)
             // `-5h` must not be read as the option `-h`.

@@ -12,7 +12,7 @@ import RaftCore
 /// | part | |
 /// |---|---|
 /// | version | 1 byte: `03` |
-/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 leases to be renewed, 8 a sweep is due, 16 restarted |
+/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 renew leases, 8 sweep due, 16 restarted, 32 gateways |
 /// | limits | size, age of the history, size of the history |
 /// | sweep | its time, if one is due |
 /// | restart | the wall clock of the last restore or recovery in microseconds, if there was one |
@@ -20,6 +20,7 @@ import RaftCore
 /// | state | see below |
 /// | running restore | its number, the next chunk (4 bytes), and a state |
 /// | completed restore | its number, keys before, keys after |
+/// | gateways | the size of the rest (4 bytes), and a list of them as in the command `publish` |
 ///
 /// | part of a state | |
 /// |---|---|
@@ -39,6 +40,7 @@ struct KeyValueSnapshot: SnapshotView {
         static var renewsLeases: Flags { Flags(rawValue: 4) }
         static var sweep: Flags { Flags(rawValue: 8) }
         static var restarted: Flags { Flags(rawValue: 16) }
+        static var gateways: Flags { Flags(rawValue: 32) }
     }
 
     let machine: KeyValueMachine
@@ -54,6 +56,7 @@ struct KeyValueSnapshot: SnapshotView {
         if restoration.ended != nil { flags.insert(.endedRestore) }
         if retention.sweepAt != nil { flags.insert(.sweep) }
         if machine.restartedAt > 0 { flags.insert(.restarted) }
+        if !machine.gateways.isEmpty { flags.insert(.gateways) }
         var head = KeyValueWriter(capacity: 512)
         head.write(Self.version)
         head.write(flags.rawValue)
@@ -72,6 +75,13 @@ struct KeyValueSnapshot: SnapshotView {
         }
         if let ended = restoration.ended {
             for number in [ended.id, ended.before, ended.after] { try sink.write(number) }
+        }
+        if flags.contains(.gateways) {
+            var list = KeyValueWriter(capacity: 256)
+            list.writeCount(machine.gateways.count)
+            for gateway in machine.gateways { list.write(gateway) }
+            try sink.write(UInt32(list.bytes.count))
+            try sink.write(list.bytes)
         }
     }
 
@@ -123,7 +133,7 @@ struct KeyValueSnapshot: SnapshotView {
                 "the snapshot has format version \(version), but this release reads only \(Self.version)")
         }
         let flags = Flags(rawValue: try source.read())
-        try require(flags.rawValue < 32, "unknown flags")
+        try require(flags.rawValue < 64, "unknown flags")
         var machine = KeyValueMachine()
         machine.renewsLeases = flags.contains(.renewsLeases)
         let limits = KeyValueLimits(
@@ -150,8 +160,22 @@ struct KeyValueSnapshot: SnapshotView {
             machine.restoration.ended = KeyValueRestoration.Ended(
                 id: try source.read(), before: try source.read(), after: try source.read())
         }
+        if flags.contains(.gateways) { machine.gateways = try readGateways(from: source) }
         try require(source.remaining == 0, "\(source.remaining) bytes after its end")
         return machine
+    }
+
+    private static func readGateways(from source: SnapshotSource) throws -> [GatewayAddresses] {
+        try source.read(Int(try source.read(UInt32.self))).withUnsafeBytes { bytes in
+            var (reader, gateways) = (KeyValueReader(bytes), [GatewayAddresses]())
+            do {
+                for _ in 0..<(try reader.read(UInt32.self)) { try gateways.publish(try reader.readGateway()) }
+                try reader.finish()
+            } catch {
+                throw damaged("invalid addresses of gateways")
+            }
+            return gateways
+        }
     }
 
     private static func readState(from source: SnapshotSource) throws -> StoreState {

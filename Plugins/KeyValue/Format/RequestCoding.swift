@@ -52,6 +52,10 @@ extension KeyValueCommand {
         case .abandonRestore(let id):
             writer = KeyValueFormat.writer(kind: 13)
             writer.write(id)
+        case .publish(let gateway):
+            try gateway.checkForm()
+            writer = KeyValueFormat.writer(kind: 14)
+            writer.write(gateway)
         }
         return writer.bytes
     }
@@ -84,6 +88,7 @@ extension KeyValueCommand {
                     try reader.read(), chunks: try reader.read(), keys: try reader.read(), revision: try reader.read(),
                     wallClock: try reader.readTime())
             case 13: return .abandonRestore(try reader.read())
+            case 14: return .publish(try reader.readGateway())
             default: throw .unknownKind(kind)
             }
         }

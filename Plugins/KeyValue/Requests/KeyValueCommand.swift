@@ -20,6 +20,8 @@ public enum KeyValueCommand: Hashable, Sendable {
 
     /// Replaces the limits of the store.
     case setLimits(KeyValueLimits)
+    /// Replaces the addresses of one node in ``KeyValueMachine/gateways``; none removes it. The revision stays.
+    case publish(GatewayAddresses)
     /// Does a part of the work that is due: ends leases, compacts, and frees memory. The leader's timer proposes it.
     case tick
 

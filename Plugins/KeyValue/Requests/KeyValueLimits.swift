@@ -22,9 +22,9 @@ public struct KeyValueLimits: Hashable, Sendable {
     }
 
     /// The longest key, in bytes. The shortest is one byte.
-    public static var keyBytes: Int { 4 << 10 }
-    /// The longest value, in bytes.
-    public static var valueBytes: Int { 1 << 20 }
+    public static var keyBytes: Int { 32 << 10 }
+    /// The longest value, in bytes: 1.5 MiB, which is the size of the largest request to etcd.
+    public static var valueBytes: Int { 3 << 19 }
     /// The bytes that each version of a key and each lease count for, beside key and value.
     public static var versionOverhead: Int { 64 }
     /// The longest list of comparisons or operations in a transaction. A nested one has what its parent leaves.

@@ -75,3 +75,22 @@ extension KeyValueMachine {
         return (history.position(of: revision + 1)..<history.end).allSatisfy { body(history[$0].row.key) }
     }
 }
+
+extension KeyValueMachine {
+    /// Returns the next events of `span` from a revision on. They never end within a revision, however large it is.
+    /// - Parameter bytes: The size of the items after which no further revision is begun.
+    /// - Returns: The events, which may be none, and the revision with which to go on.
+    /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
+    public func events(
+        in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int
+    ) throws(KeyValueError) -> (events: [KeyValueEvent], next: Revision) {
+        var (found, page) = ([KeyValueEvent](), EventPage(next: start))
+        repeat {
+            page = try events(
+                in: span, from: page.next, skipping: page.skipped, withPrevious: withPrevious,
+                maxBytes: page.skipped > 0 ? 0 : bytes)
+            if found.isEmpty { found = page.events } else { found += page.events }
+        } while page.skipped > 0
+        return (found, page.next)
+    }
+}

@@ -8,7 +8,7 @@ struct TransactionPlan {
     /// The number of keys that comparisons and ranges may still visit.
     private var visits = KeyValueLimits.visitedKeys
     /// The size of the items that may still be returned.
-    private var room = KeyValueLimits.resultBytes
+    var room = KeyValueLimits.resultBytes
 
     /// - Throws: The reason why the transaction is refused.
     init(_ transaction: KeyValueTransaction, on state: StoreState, sizeLimit: Int) throws(KeyValueError) {

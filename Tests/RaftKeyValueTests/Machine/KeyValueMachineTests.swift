@@ -54,7 +54,7 @@ struct KeyValueMachineTests {
 
     @Test("A request whose result would be too large is refused, and changes nothing (C7)")
     mutating func largeResult() throws {
-        for number in 0..<4 { try store.put(number, size: KeyValueLimits.valueBytes) }
+        for number in 0..<4 { try store.put(number, size: 1 << 20) }
         let before = try store.snapshotBytes()
         let replacing = (0..<4).map {
             KeyValueOperation.put(PutRequest(key: DrivenMachine.key($0), value: [], returnsPrevious: true))

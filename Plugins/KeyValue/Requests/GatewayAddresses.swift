@@ -1,0 +1,58 @@
+public import RaftMembership
+
+/// The addresses at which clients reach the gateway of one node. Members know them only through the store.
+public struct GatewayAddresses: Hashable, Sendable {
+    public var node: NodeID
+    /// At most 16 addresses of at most 512 bytes, in the form that the gateway's clients expect.
+    public var addresses: [String]
+
+    public init(node: NodeID, addresses: [String]) {
+        self.node = node
+        self.addresses = addresses
+    }
+
+    fileprivate static var maximumAddresses: Int { 16 }
+    fileprivate static var maximumNodes: Int { 256 }
+
+    func checkForm() throws(KeyValueError) {
+        guard addresses.count <= Self.maximumAddresses else {
+            throw .tooMany(addresses.count, "addresses", limit: Self.maximumAddresses)
+        }
+        guard addresses.allSatisfy({ $0.utf8.count <= 512 }) else { throw .malformed("has an address over 512 bytes") }
+    }
+}
+
+extension [GatewayAddresses] {
+    /// Replaces the addresses of a node, and keeps the nodes in order.
+    mutating func publish(_ gateway: GatewayAddresses) throws(KeyValueError) {
+        try gateway.checkForm()
+        let all = filter { $0.node != gateway.node } + (gateway.addresses.isEmpty ? [] : [gateway])
+        guard all.count <= GatewayAddresses.maximumNodes else {
+            throw .tooMany(all.count, "gateways with the earlier ones", limit: GatewayAddresses.maximumNodes)
+        }
+        self = all.sorted { $0.node < $1.node }
+    }
+}
+
+extension KeyValueWriter {
+    mutating func write(_ gateway: GatewayAddresses) {
+        write(gateway.node.rawValue)
+        writeCount(gateway.addresses.count)
+        for address in gateway.addresses { writeKey([UInt8](address.utf8)) }
+    }
+}
+
+extension KeyValueReader {
+    mutating func readGateway() throws(KeyValueError) -> GatewayAddresses {
+        let node = NodeID(try read(UInt64.self))
+        let addresses = try readList(atMost: GatewayAddresses.maximumAddresses) { reader throws(KeyValueError) in
+            guard let text = String(validating: try reader.readKey(), as: UTF8.self) else {
+                throw .malformed("has an address that is not UTF-8")
+            }
+            return text
+        }
+        let gateway = GatewayAddresses(node: node, addresses: addresses)
+        try gateway.checkForm()
+        return gateway
+    }
+}
