@@ -19,6 +19,11 @@ let nioSSL: [Target.Dependency] = [
     .product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"])),
     .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
 ]
+let etcdProtocols: [Target.Dependency] = [
+    .product(name: "NIOHPACK", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
+    .product(name: "NIOHTTP2", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
+    .product(name: "SwiftProtobuf", package: "swift-protobuf", condition: .when(traits: ["Etcd"])),
+]
 let sockets: [Target.Dependency] = ["RaftSockets", "RaftTLS", nioCore, nioPosix]
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
@@ -75,7 +80,7 @@ let sources: [Target] = [
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, yams,
         ]),
-    program("raftd", ["RaftDaemon", "RaftKeyValue"]),
+    program("raftd", ["RaftDaemon", "RaftKeyValue", "RaftEtcd"]),
     program(
         "raftctl",
         core + ["RaftClient", "RaftKeyValue", "RaftPlatform", "RaftTracingSpans", "CRaftProcess", arguments],
@@ -93,6 +98,9 @@ let sources: [Target] = [
 
     // Plugins.
     plugin("RaftKeyValue", ["RaftCore", "RaftMembership", "RaftClient", lifecycle, logging], in: "Plugins/KeyValue"),
+    plugin(
+        "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
+        in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
 ]
 
 /// The modules that only other modules of this package import.
@@ -198,6 +206,9 @@ let package = Package(
         .trait(
             name: "TLS",
             description: "Encrypts TCP with mutual TLS; builds BoringSSL, which takes some minutes."),
+        .trait(
+            name: "Etcd",
+            description: "Lets raftd speak etcd's API; builds swift-nio-http2 and swift-protobuf."),
         .default(enabledTraits: ["Journald"]),
         .trait(name: "MaxTraceLevelDebug", description: "Compiles out events and swift-log records below debug."),
         .trait(name: "MaxTraceLevelInfo", description: "Compiles out events and swift-log records below info."),
@@ -210,6 +221,8 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
+        .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
+        .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0", traits: maxLogLevels),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
@@ -250,9 +263,11 @@ let package = Package(
 
 // Plugins and examples see only the public API, like the package of a user.
 
-@MainActor func plugin(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {
+@MainActor func plugin(_ name: String, _ dependencies: [Target.Dependency], in path: String, exclude: [String] = [])
+    -> Target
+{
     .target(
-        name: name, dependencies: dependencies, path: path, exclude: ["README.md"], packageAccess: false,
+        name: name, dependencies: dependencies, path: path, exclude: ["README.md"] + exclude, packageAccess: false,
         swiftSettings: settings)
 }
 

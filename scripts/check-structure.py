@@ -14,7 +14,8 @@ from pathlib import Path
 # The modules that all modules may import.
 SYSTEM = {"Swift", "Synchronization", "Glibc", "_Concurrency", "Builtin", "Dispatch"}
 # The modules that may import Foundation. Others do not, because it is large.
-FOUNDATION = {"RaftService", "RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check", "RaftProcesses", "RaftKeyValue"}
+FOUNDATION = {"RaftService", "RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check", "RaftProcesses", "RaftKeyValue",
+              "RaftEtcd"}
 
 IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
 failures = []

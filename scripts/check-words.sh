@@ -8,7 +8,7 @@
 set -euo pipefail
 [ $# -gt 0 ] || { cd "$(dirname "$0")/.."; set -- *.md Documentation.docc Package.swift Sources Plugins Tools Examples Tests scripts packaging; }
 
-find "$@" -name '.build*' -prune -o \( -name '*.swift' -o -name '*.md' -o -name '*.sh' \) -type f -print0 |
+find "$@" \( -name '.build*' -o -name '*.pb.swift' \) -prune -o \( -name '*.swift' -o -name '*.md' -o -name '*.sh' \) -type f -print0 |
 LC_ALL=C sort -z | LC_ALL=C xargs -0 awk '
 function complain(why) { print FILENAME ":" FNR ": " why; failed = 1 }
 # Returns the comment and the string literals of a line of Swift, without interpolations.

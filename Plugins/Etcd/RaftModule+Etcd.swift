@@ -1,0 +1,38 @@
+import RaftCore
+public import RaftDaemon
+import RaftKeyValue
+
+extension RaftModule {
+    /// The gateway `etcd`, which speaks etcd's v3 API for the key-value state machine, as gRPC and as JSON.
+    ///
+    /// It needs the trait `Etcd`. Without it, a daemon refuses settings that have the section `gateways.etcd`.
+    public static var etcd: RaftModule {
+        let settings = [
+            ConfigurationKey(
+                "maximumRequestBytes", .bytes(in: (4 << 10)...(3 << 20)), default: "1536KiB",
+                summary: "The size of the largest request, and of the fragments of a watch"),
+            ConfigurationKey(
+                "progressInterval", .duration(in: .milliseconds(100) ... .seconds(86400)), default: "10m",
+                summary: "The time without events after which a watch with progress_notify is told the revision"),
+        ]
+        #if Etcd
+            return .gateway("etcd", settings: settings, machine: KeyValueMachine.self) { context, node in
+                var options = EtcdGateway.Options()
+                options.maximumRequestBytes = try context.bytes("maximumRequestBytes")
+                options.progressInterval = try context.duration("progressInterval")
+                options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
+                options.tracer = context.tracer
+                return EtcdGateway(node, options)
+            }
+        #else
+            @Sendable func refuse(_ context: ModuleContext) throws -> Never {
+                throw context.error(
+                    "listen",
+                    "needs etcd's API, which this \(context.daemon) lacks: build it with --traits default,Etcd")
+            }
+            return .gateway(
+                "etcd", settings: settings, machine: KeyValueMachine.self, check: { try refuse($0) },
+                make: { context, _ in try refuse(context) })
+        #endif
+    }
+}

@@ -1,0 +1,119 @@
+#if Etcd
+    import FoundationEssentials
+    import RaftKeyValue
+    import SwiftProtobuf
+
+    /// A call of Lock or Campaign. It creates a key, and waits until that is the oldest one of its name.
+    ///
+    /// The keys are those of etcd's Go library, so its clients can compete with these calls.
+    final class Candidacy: CallHandler, WatchReceiver {
+        private let request: PBCandidate
+        private let call: Call
+        private let server: EtcdServer
+        private let group: WatchGroup
+        /// The key in the queue, until the client has been told that it is the first.
+        private var own: KeyValueItem?
+
+        init(_ request: PBCandidate, for call: Call, in server: EtcdServer) {
+            (self.request, self.call, self.server) = (request, call, server)
+            group = WatchGroup(of: call, in: server.watches)
+        }
+
+        func start() throws {
+            call.handler = self
+            guard request.lease == 0 else { return try enter(with: LeaseID(rawValue: request.lease)) }
+            propose(.grant(nil, timeToLive: .seconds(60))) { [self] output in
+                if case .granted(let lease, _) = output, !call.hasEnded { try enter(with: lease.id) }
+            }
+        }
+
+        private func enter(with lease: LeaseID) throws {
+            let put = try PutRequest(
+                checking: request.name + Data("/\(lease)".utf8), value: call.method == .lock ? Data() : request.value,
+                lease: lease.rawValue)
+            let isNew = KeyValueComparison(.key(put.key), .equal, to: .createRevision(0))
+            let get = KeyValueOperation.get(key: put.key)
+            // A candidate that campaigns again keeps its place, and may have a new value.
+            let isSame = KeyValueComparison(.key(put.key), .equal, to: .value(put.value))
+            let update =
+                call.method == .lock ? [] : [KeyValueOperation.transaction(.init(if: [isSame], else: [.put(put)]))]
+            propose(.transaction(.init(if: [isNew], then: [.put(put), get], else: update + [get]))) { [self] output in
+                guard case .transaction(let result) = output, case .range(let range)? = result.results.last else {
+                    return
+                }
+                own = range.items.first
+                own?.value = []
+                if call.hasEnded { leave() } else { check(linearizable: true) }
+            }
+        }
+
+        /// Ends the call if no key is older. Otherwise waits for the end of the next older one, or of the own one.
+        ///
+        /// Only the answer needs a linearizable read. So a candidate keeps its place while the cluster has no leader.
+        private func check(linearizable: Bool) {
+            group.removeAll()
+            server.batches.read(linearizable: linearizable, for: call) { [self] machine in
+                guard let own else { return }
+                guard try machine.range(RangeRequest(.key(own.key))).items.first?.createRevision == own.createRevision
+                else {
+                    self.own = nil
+                    throw EtcdError(.unknown, "mutex: session is expired")
+                }
+                var older = RangeRequest(
+                    request.queue, limit: 1, sortTarget: .createRevision, isDescending: true, keysOnly: true)
+                older.maxCreateRevision = own.createRevision - 1
+                guard let before = try machine.range(older).items.first else {
+                    return linearizable ? win(own, at: machine.revision) : check(linearizable: true)
+                }
+                if group.receiver == nil { group.open(for: self) }
+                for key in [before.key, own.key] {
+                    let watcher = Watcher(.key(key), from: machine.revision + 1, in: group)
+                    watcher.omitsPuts = true
+                    group.add(watcher)
+                }
+            }
+        }
+
+        private func win(_ item: KeyValueItem, at revision: Revision) {
+            own = nil
+            let (header, key) = (server.node.header.at(revision), Data(item.key))
+            guard call.method == .campaign else {
+                return call.finish(with: PBLockReply.with { ($0.header, $0.key) = (header, key) })
+            }
+            var reply = PBCampaignReply()
+            (reply.header, reply.leader.name, reply.leader.key) = (header, request.name, key)
+            (reply.leader.rev, reply.leader.lease) = (item.createRevision, item.lease?.rawValue ?? 0)
+            call.finish(with: reply)
+        }
+
+        /// Deletes the key of a call that has ended in vain. If that fails, the key ends with its lease.
+        private func leave() {
+            guard let own = own.take() else { return }
+            let isSame = KeyValueComparison(.key(own.key), .equal, to: .createRevision(own.createRevision))
+            server.batches.propose(.transaction(.init(if: [isSame], then: [.delete(key: own.key)])), for: nil) { _ in }
+        }
+
+        private func propose(_ command: KeyValueCommand, then: @escaping (KeyValueOutput) throws -> Void) {
+            server.batches.propose(command, for: call) { [call] result in
+                do { try then(try result.get()) } catch { call.fail(error) }
+            }
+        }
+
+        func take(_ events: [PBEvent], through: Revision, for: Watcher, from: KeyValueMachine) {
+            check(linearizable: false)
+        }
+        func lost(_ watcher: Watcher, in: KeyValueMachine) { check(linearizable: false) }
+        func take(_ machine: KeyValueMachine) {}
+        func resumeReplies() { group.resume() }
+
+        func callEnded() {
+            group.close()
+            leave()
+        }
+    }
+
+    extension PBCandidate {
+        /// The span of the keys of all candidates.
+        var queue: KeySpan { .prefix(name.array + "/".utf8) }
+    }
+#endif

@@ -1,0 +1,97 @@
+#if Etcd
+    import FoundationEssentials
+    import RaftKeyValue
+    import SwiftProtobuf
+
+    extension EtcdServer {
+        func unlock(_ request: PBUnlock, for call: Call) throws {
+            change(.delete(DeleteRequest(try KeySpan(checking: request.key, Data()))), for: call)
+        }
+
+        /// Serves Proclaim and Resign.
+        func actAsLeader(_ request: PBProclaim, for call: Call) throws {
+            guard request.hasLeader else { throw EtcdError(.unknown, "\"leader\" field must be provided") }
+            let put = try PutRequest(checking: request.leader.key, value: request.value, lease: request.leader.lease)
+            let leads = KeyValueComparison(.key(put.key), .equal, to: .createRevision(request.leader.rev))
+            guard call.method == .proclaim else {
+                return change(.transaction(.init(if: [leads], then: [.delete(key: put.key)])), for: call)
+            }
+            batches.propose(.transaction(.init(if: [leads], then: [.put(put)])), for: call) { [self] result in
+                switch result {
+                case .success(.transaction(let result)) where result.succeeded:
+                    call.finish(with: PBHeaderReply(node.header.at(result.revision)))
+                case .success: call.fail(EtcdError(.unknown, "election: not leader"))
+                case .failure(let error): call.fail(error)
+                }
+            }
+        }
+
+        func findLeader(_ request: PBCandidate, for call: Call) {
+            batches.read(linearizable: true, for: call) { [self] machine in
+                guard let leader = try machine.oldestItem(in: request.queue) else {
+                    throw EtcdError(.unknown, "election: no leader")
+                }
+                call.finish(
+                    with: PBLeaderReply.with { ($0.header, $0.kv) = (node.header.at(machine.revision), leader) })
+            }
+        }
+    }
+
+    extension KeyValueMachine {
+        fileprivate func oldestItem(in span: KeySpan, at revision: Revision = 0) throws -> PBItem? {
+            try range(RangeRequest(span, revision: revision, limit: 1, sortTarget: .createRevision)).items.first.map(
+                PBItem.init)
+        }
+    }
+
+    /// A call of Observe. It sends the leader's key whenever that has a new value or is another key.
+    final class ElectionObserver: CallHandler, WatchReceiver {
+        private let queue: KeySpan
+        private let call: Call
+        private let server: EtcdServer
+        private let group: WatchGroup
+        /// The leader that was sent last; nil while there is none.
+        private var leader: (key: Data, modRevision: Revision)?
+
+        init(_ request: PBCandidate, for call: Call, in server: EtcdServer) {
+            (queue, self.call, self.server) = (request.queue, call, server)
+            group = WatchGroup(of: call, in: server.watches)
+        }
+
+        func start() {
+            guard queue.key.count <= KeyValueLimits.keyBytes else { return call.fail(EtcdError.tooLarge) }
+            call.handler = self
+            server.batches.read(linearizable: true, for: call) { [self] machine in
+                group.open(for: self)
+                begin(at: machine)
+            }
+        }
+
+        private func begin(at machine: KeyValueMachine) {
+            report(at: machine.revision, of: machine)
+            group.add(Watcher(queue, from: machine.revision + 1, in: group))
+        }
+
+        private func report(at revision: Revision, of machine: KeyValueMachine) {
+            do {
+                guard let item = try machine.oldestItem(in: queue, at: revision) else { return leader = nil }
+                if let leader, leader == (item.key, item.modRevision) { return }
+                leader = (item.key, item.modRevision)
+                call.send(PBLeaderReply.with { ($0.header, $0.kv) = (server.node.header.at(revision), item) })
+            } catch {
+                call.fail(error)
+            }
+        }
+
+        func take(_ events: [PBEvent], through: Revision, for: Watcher, from machine: KeyValueMachine) {
+            for event in events where leader == nil || event.kv.key == leader?.key {
+                report(at: event.kv.modRevision, of: machine)
+            }
+        }
+
+        func lost(_ watcher: Watcher, in machine: KeyValueMachine) { begin(at: machine) }
+        func take(_ machine: KeyValueMachine) {}
+        func resumeReplies() { group.resume() }
+        func callEnded() { group.close() }
+    }
+#endif

@@ -1,0 +1,106 @@
+#if Etcd
+    import NIOCore
+    import NIOHTTP1
+
+    /// Serves JSON on HTTP/1, one call at a time.
+    final class HTTP1Transport: ChannelDuplexHandler, Transport {
+        typealias InboundIn = HTTPServerRequestPart
+        typealias OutboundIn = HTTPServerResponsePart
+
+        private let connection: Connection
+        private var context: ChannelHandlerContext?
+        /// The last call, which may have ended.
+        private var call: Call?
+        private var version = HTTPVersion.http1_1
+        private var wantsBody = true
+        private var isLastCall = false
+        private var hasPostponedRead = false
+
+        init(_ connection: Connection) { self.connection = connection }
+
+        var idleTimeout: TimeAmount? {
+            let limits = connection.server.options.limits
+            return call?.hasAllInput == true ? limits.idle : limits.stall
+        }
+
+        func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+        func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+
+        // MARK: Reading
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            switch Self.unwrapInboundIn(data) {
+            case .head(let request):
+                var head = RequestHead(verb: request.method.rawValue, path: request.uri)
+                for (name, value) in request.headers { head.add(name.lowercased(), value) }
+                head.isGRPC = false
+                (version, wantsBody) = (request.version, request.method != .HEAD)
+                // HTTP/1.0 has no chunks, so only the end of the connection can end a stream.
+                if !request.isKeepAlive || version != .http1_1 { isLastCall = true }
+                let call = connection.open((call?.id ?? 0) + 1, head)
+                self.call = call
+                if !call.hasEnded, request.headers.first(name: "expect")?.lowercased() == "100-continue" {
+                    write(.head(HTTPResponseHead(version: version, status: .continue)))
+                    context.flush()
+                }
+            case .body(let bytes): call?.receive(bytes, isLast: false)
+            case .end: call?.receive(nil, isLast: true)
+            }
+        }
+
+        /// Reads nothing while the call takes no requests, or while the client does not read its replies.
+        func read(context: ChannelHandlerContext) {
+            hasPostponedRead = !context.channel.isWritable || call?.wantsInput == false
+            if !hasPostponedRead { context.read() }
+        }
+
+        func allowInput(for call: Call) {
+            if hasPostponedRead, let context { read(context: context) }
+        }
+
+        func channelWritabilityChanged(context: ChannelHandlerContext) {
+            if hasPostponedRead { read(context: context) }
+        }
+
+        func errorCaught(context: ChannelHandlerContext, error: any Error) { connection.close() }
+
+        // MARK: Writing
+
+        func write(_ output: Call.Output, of call: Call) {
+            if output.isFirst {
+                var headers: HTTPHeaders = ["content-type": call.contentType]
+                if output.isLast, !call.method.givesStream {
+                    headers.add(name: "content-length", value: "\(output.body.reduce(0) { $0 + $1.readableBytes })")
+                }
+                if isLastCall { headers.add(name: "connection", value: "close") }
+                write(
+                    .head(
+                        HTTPResponseHead(version: version, status: .init(statusCode: call.httpStatus), headers: headers)
+                    ))
+            }
+            for var bytes in output.body {
+                // A line of a stream must be one chunk.
+                let size = call.method.givesStream ? bytes.readableBytes : Connection.pieceBytes
+                while bytes.readableBytes > 0, let piece = bytes.readSlice(length: min(bytes.readableBytes, size)) {
+                    let promise = call.promise(forWriting: piece.readableBytes)
+                    if wantsBody { write(.body(.byteBuffer(piece)), promise: promise) } else { promise?.succeed() }
+                }
+            }
+            guard output.isLast else { return }
+            connection.remove(call.id)
+            if isLastCall { connection.closeWhenIdle() }
+            // This may begin the next call.
+            write(.end(nil))
+        }
+
+        func beginShutdown() {
+            isLastCall = true
+            connection.closeWhenIdle()
+        }
+
+        private func write(_ part: HTTPServerResponsePart, promise: EventLoopPromise<Void>? = nil) {
+            guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
+            context.write(NIOAny(part), promise: promise)
+        }
+    }
+#endif
