@@ -1,0 +1,81 @@
+#!/bin/bash
+# Checks raftd's gateway for etcd's API from outside. Each part starts a new cluster of three, and gets the tools that it needs.
+#
+# usage: scripts/etcd/check.sh [PART...]    by default all parts but `fuzz`, as for `make check-etcd`
+#
+#   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
+#   etcd         many more of them get the same answers as from real etcd
+#   etcdctl      etcdctl works, also with TLS and roles
+#   patroni      Patroni switches PostgreSQL over; needs root
+#   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
+#   faults       the guarantees hold while nodes are killed, frozen and cut off, for DURATION seconds (120)
+#   checks       `model` and `faults` find faults that are planted for them
+#   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
+#
+# BINARIES is the directory of raftd, with the traits Etcd and TLS; by default .build/static/release.
+. "$(dirname "$0")/common.sh"
+get_python
+cluster() { $python "$here/cluster.py" "$@"; }
+faults() { $python "$here/faults.py" "$@"; }
+
+# with_model FAULT COMMAND...: runs a command beside a new model.py. It has JSON on $PORT, and gRPC on the next port.
+with_model() {
+    local status=0 model
+    start model $python "$here/model.py" "$PORT" "$1"
+    model=$!
+    for _ in {1..600}; do (: >"/dev/tcp/127.0.0.1/$PORT") 2>/dev/null && break || sleep 0.1; done
+    "${@:2}" || status=$?
+    kill $model
+    wait $model || true
+    return $status
+}
+# The part inside a cluster. compare JSON GRPC OPTION...: compares its follower with a reference, in both formats.
+compare() {
+    $python "$here/differ.py" "$1" "$FOLLOWER" "${@:3}" && $python "$here/differ.py" "$2" "${FOLLOWER/http/grpc}" "${@:3}"
+}
+export -f compare
+export here python
+model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
+
+[ $# -gt 0 ] || set -- model etcd etcdctl patroni kubernetes faults checks
+for part; do
+    echo "== $part"
+    case $part in
+        model) with_model none cluster bash -c 'compare "$@"' - "${model[@]}" --seed 4 --runs 2 --steps 400 ;;
+        etcd)
+            get_etcd
+            reference=http://127.0.0.1:$((PORT + 2)) peer=http://127.0.0.1:$((PORT + 3))
+            start etcd etcd --data-dir "$work/data" --listen-client-urls $reference --advertise-client-urls $reference \
+                --listen-peer-urls $peer --initial-advertise-peer-urls $peer --initial-cluster default=$peer
+            await 30 'etcd runs' 'is healthy' etcdctl --endpoints $reference endpoint health
+            cluster bash -c 'compare "$@"' - $reference ${reference/http/grpc} --runs "${RUNS:-40}"
+            kill "${processes[-1]}"
+            wait "${processes[-1]}" || true
+            ;;
+        etcdctl)
+            need openssl openssl
+            cluster "$here/check-etcdctl.sh"
+            cluster --tls "$here/check-etcdctl.sh"
+            ;;
+        patroni) cluster "$here/check-patroni.sh" ;;
+        kubernetes)
+            need openssl openssl
+            cluster "$here/check-kubernetes.sh"
+            cluster --tls "$here/check-kubernetes.sh" --kill-leaders
+            ;;
+        faults) faults --seconds "${DURATION:-120}" ;;
+        checks)
+            declare -A found=([none]='no violation' [stale-read]='reply is stale' [early-expiry]='lease ended early'
+                [early-progress]='progress reply is early' [lost-event]='a gap|progress reply is early'
+                [split-revision]='a part of a revision')
+            for fault in "${!found[@]}"; do
+                with_model "$fault" expect "faults.py with the fault $fault" "${found[$fault]}" faults --model "$PORT" --seconds 3
+            done
+            expect 'faults.py with stale reads of a real cluster' 'reply is stale' faults --seconds 5 --serializable
+            with_model keep-lease expect 'differ.py with the fault keep-lease' DIFFERENCE \
+                cluster bash -c 'compare "$@"' - "${model[@]}"
+            ;;
+        fuzz) $python "$here/fuzz.py" --seconds "${DURATION:-120}" ;;
+        *) fail "unknown part '$part': the first lines of this file list them" ;;
+    esac
+done
