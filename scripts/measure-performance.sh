@@ -1,15 +1,14 @@
 #!/bin/bash
-# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about 13 minutes, in
+# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about 16 minutes, in
 # which nothing else should run.
 #
 # usage: scripts/measure-performance.sh DIRECTORY    on the disk to measure
 #
-# Prints tables in Markdown. The directory then has the drawings, and all results as lines of JSON. To renew the page with
-# them: scripts/show-performance.py DIRECTORY Sources/RaftDaemon/Documentation.docc/Performance.md
+# Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its drawings
+# with them: scripts/show-performance.py DIRECTORY Sources/RaftDaemon/Documentation.docc/Performance.md
 #
 #   RUNS       the number of runs for each median; by default 5
-#   BINARIES   the directory of raftd, with TLS, and raft-bench; by default they are built as for `make install`
-#   ETCD       the program of etcd, see scripts/measure-etcd.sh
+#   BINARIES   the directory of raftd, with the traits TLS and Etcd, and raft-bench; by default they are built as for `make install`
 set -euo pipefail
 [ $# = 1 ] || { echo "usage: scripts/measure-performance.sh DIRECTORY" >&2; exit 64; }
 mkdir -p "$1"
@@ -22,18 +21,13 @@ if [ "$file_system" = tmpfs ]; then
     exit 1
 fi
 for program in openssl python3; do command -v $program >/dev/null || scripts/install-packages.sh $program >&2; done
-python=python3
-if ! $python -c 'import matplotlib' 2>/dev/null; then
-    # Debian's package is only for Debian's Python.
-    python=/usr/bin/python3
-    $python -c 'import matplotlib' 2>/dev/null || scripts/install-packages.sh python3-matplotlib >&2
-fi
+python3 -c 'import matplotlib' 2>/dev/null || scripts/install-packages.sh python3-matplotlib >&2
 
 binaries=${BINARIES:-.build/static/release}
 if [ -z "${BINARIES:-}" ]; then
     scripts/install-dependencies.sh >&2
     for product in raftd raft-bench; do
-        swift build -c release --static-swift-stdlib --traits default,TLS --scratch-path .build/static \
+        swift build -c release --static-swift-stdlib --traits default,TLS,Etcd --scratch-path .build/static \
             --product $product >&2
     done
 fi
@@ -49,18 +43,17 @@ bench() {
 recover() { "$binaries/raft-bench" --output json --scenario "$@"; }
 say() { printf '%(%H:%M:%S)T  %s\n' -1 "$*" >&2; }
 
+say "the comparison with etcd"
+BINARIES=$binaries scripts/etcd/compare.sh "$results" --rounds "$RUNS"
+
 say "the parts of the limit"
 bench >"$results/limit.json"
 declare -A read_ratio=([writes]=0 [reads]=1)
 for workload in writes reads; do
-    say "$workload, etcd"
-    scripts/measure-etcd.sh $workload 1 4 16 64 256 1024 >"$results/etcd-$workload.json"
-    say "$workload, swift-raft"
+    say "$workload"
     for clients in 1 4 16 64 256 1024; do
         for _ in $(seq "$RUNS"); do bench --read-ratio "${read_ratio[$workload]}" --clients $clients; done
     done >"$results/$workload.json"
-    "$python" scripts/plot-performance.py "$results/performance-$workload.svg" \
-        "swift-raft ${version##* }=$results/$workload.json" "$results/etcd-$workload.json"
 done
 
 say "half of the highest load, and the cost of single settings"

@@ -4,9 +4,11 @@
 usage: scripts/plot-performance.py PICTURE [NAME=]RESULTS...
 
 PICTURE is the file to write, such as writes.svg or writes.png. Each RESULTS is one curve: a file with lines of JSON from
-`raft-bench --output json` or scripts/measure-etcd.sh. A point is the median of all runs with that number of clients.
+`raft-bench --output json`. A point is the median of all runs with that number of clients. Lines that name a system, as
+those of scripts/etcd/compare.sh do, give one curve for each system.
 """
 import json
+import os
 import sys
 from pathlib import Path
 from statistics import median
@@ -18,6 +20,9 @@ try:
     from matplotlib import rcParams, ticker
     from matplotlib.figure import Figure
 except ImportError:
+    # Debian's package is only for Debian's Python.
+    if sys.executable != "/usr/bin/python3" and Path("/usr/lib/python3/dist-packages/matplotlib").exists():
+        os.execv("/usr/bin/python3", ["/usr/bin/python3", *sys.argv])
     sys.exit(f"plot-performance: {sys.executable} has no matplotlib: install it, such as with pip install matplotlib")
 
 # Text stays text, and equal results give equal files.
@@ -30,9 +35,11 @@ for argument in sys.argv[2:]:
     try:
         runs = [json.loads(line) for line in Path(file).read_text().splitlines()]
         clients = sorted({run["clients"] for run in runs})
-        for axes, key, unit in (throughput, "ops_s", 1), (latency, "p99_us", 1000):
-            values = [median(run[key] for run in runs if run["clients"] == count) / unit for count in clients]
-            axes.loglog(clients, values, marker="o", label=name or runs[0].get("system", Path(file).stem))
+        for system in dict.fromkeys(run.get("system") for run in runs):
+            curve = [run for run in runs if run.get("system") == system]
+            for axes, key, unit in (throughput, "ops_s", 1), (latency, "p99_us", 1000):
+                values = [median(run[key] for run in curve if run["clients"] == count) / unit for count in clients]
+                axes.loglog(clients, values, marker="o", label=name or system or Path(file).stem)
     except (OSError, ValueError, LookupError) as error:
         sys.exit(f"plot-performance: cannot read lines of JSON with clients, ops_s and p99_us from {file}: {error}")
     counts.update(clients)
@@ -40,6 +47,9 @@ for argument in sys.argv[2:]:
         load = {0: "Writes", 1: "Linearizable reads"}.get(run["read_ratio"], "Writes and reads")
         place = "in memory" if run["storage"] == "memory" else "on disk"
         figure.suptitle(f"{load} of {run['size']} bytes, {run['nodes']} nodes on one host, storage {place}")
+    elif "client" in run:
+        load = {"writes": "Writes", "reads": "Linearizable reads"}[run["workload"]]
+        figure.suptitle(f"{load} of 256 bytes through etcd's Go client, 3 nodes on one host, storage on disk")
 
 for axes, title in (throughput, "Operations per second"), (latency, "99th percentile of the latency in ms"):
     axes.set_title(title, fontsize="medium")

@@ -1,19 +1,20 @@
 #!/usr/bin/env python3
-"""Prints the results of measure-performance.sh as tables in Markdown, or renews the page Performance.
+"""Prints the results of measure-performance.sh or etcd/compare.sh as tables in Markdown, and renews the page Performance.
 
 usage: scripts/show-performance.py DIRECTORY [PAGE]
 
-DIRECTORY has the results. PAGE is Performance.md: its tables are replaced, and the drawings are copied beside it.
+DIRECTORY has the results. PAGE is Performance.md: the tables for which there are results are replaced, and the drawings
+beside it, which the README shows too. Drawing needs matplotlib.
 """
 import json
 import pathlib
 import re
-import shutil
+import subprocess
 import sys
 from statistics import median
 
 results = pathlib.Path(sys.argv[1])
-text = [(results / "system.txt").read_text()]
+text = []
 
 
 def read(name):
@@ -44,51 +45,93 @@ def latency(lines, *keys):
     return " / ".join(f"{time:.2f}" if time < 10 else f"{time:,.0f}" for time in times)
 
 
-for workload in "writes", "reads":
-    own, etcd = read(workload), read(f"etcd-{workload}")
+def compared(client, workload):
+    """Yields each number of clients, with the runs of raftd and those of etcd."""
+    lines = [line for line in read("comparison") if (line["client"], line["workload"]) == (client, workload)]
+    for clients in sorted({line["clients"] for line in lines}):
+        yield clients, *([line for line in lines if line["clients"] == clients and line["system"].startswith(system)]
+                         for system in ("raftd", "etcd"))
+
+
+def show_comparison():
+    text.append((results / "comparison.txt").read_text())
+    etcd = next(line["system"] for line in read("comparison") if line["system"].startswith("etcd"))
+    for client, name in ("go", "etcd's Go client"), ("h2load", "h2load"):
+        for workload in "writes", "reads":
+            rows = []
+            for clients, ours, others in compared(client, workload):
+                costs = [median(line["cpu_us"] for line in lines) for lines in (ours, others)]
+                rows.append([
+                    f"{clients:,}", spread(ours), spread(others), f"{throughput(ours) / throughput(others):.1f}",
+                    latency(ours), latency(others), *(f"{cost:,.0f}" for cost in costs), f"{costs[0] / costs[1]:.2f}"])
+            head = [f"{workload}/s", etcd, "ratio", "latency in ms", "etcd", "processor time in µs", "etcd", "ratio"]
+            table(f"{workload.capitalize()} with {name}", ["clients", *head], rows)
     rows = []
-    for clients in sorted({line["clients"] for line in own}):
-        ours, others = ([line for line in lines if line["clients"] == clients] for lines in (own, etcd))
-        rows.append([
-            f"{clients:,}", spread(ours), spread(others), f"{throughput(ours) / throughput(others):.1f}",
-            latency(ours), latency(others), f"{median(line['ratio'] for line in ours) * 100:.0f} %",
-        ])
+    for workload, name in (("watchers", "one write to 1,000 watchers, until the last one has it"),
+                           ("failover", "leader killed, until the next write succeeds")):
+        for _, *both in compared("go", workload):
+            ours, others = (median(line["p50_us"] for line in lines) for lines in both)
+            rows.append([name, *(f"{latency(lines, 'p50_us')} ms" for lines in both), f"{ours / others:.2f}"])
+    table("Watches and failover", ["", "raftd", etcd, "ratio"], rows)
+
+
+def draw_comparison(folder):
+    for workload in "writes", "reads":
+        lines = [line for _, ours, others in compared("go", workload) for line in ours + others]
+        subprocess.run(
+            [pathlib.Path(__file__).with_name("plot-performance.py"), folder / f"performance-{workload}.svg", "/dev/stdin"],
+            input="\n".join(map(json.dumps, lines)), text=True, check=True)
+
+
+def show_measurements():
+    text.append((results / "system.txt").read_text())
+    for workload in "writes", "reads":
+        rows = []
+        for clients in sorted({line["clients"] for line in read(workload)}):
+            ours = [line for line in read(workload) if line["clients"] == clients]
+            share = median(line["ratio"] for line in ours)
+            rows.append([f"{clients:,}", spread(ours), latency(ours), f"{share * 100:.0f} %"])
+        table(workload.capitalize(), ["clients", f"{workload}/s", "latency in ms", "of the limit"], rows)
+
+    half = read("half")
     table(
-        workload.capitalize(),
-        ["clients", f"{workload}/s", etcd[0]["system"], "ratio", "latency in ms", "etcd", "of the limit"], rows)
+        "Writes at half of the highest load", ["clients", "writes/s", "latency in ms: median / 99 % / 99.9 %"],
+        [[f"{half[0]['clients']:,}", spread(half), latency(half, "p50_us", "p99_us", "p999_us")]])
 
-half = read("half")
-table(
-    "Writes at half of the highest load", ["clients", "writes/s", "latency in ms: median / 99 % / 99.9 %"],
-    [[f"{half[0]['clients']:,}", spread(half), latency(half, "p50_us", "p99_us", "p999_us")]])
+    default = throughput(read("default"))
+    table("Costs", ["64 clients", "writes/s", "relative", "latency in ms: median / 99 % / 99.9 %"], [
+        [name, spread(lines), f"{throughput(lines) / default * 100:.0f} %", latency(lines, "p50_us", "p99_us", "p999_us")]
+        for name, lines in (
+            ("default settings", read("default")), ("without snapshots", read("no-snapshots")),
+            ("TCP between the nodes", read("tcp")), ("TCP with TLS between the nodes", read("tls")),
+            ("storage in memory", read("memory")))])
 
-default = throughput(read("default"))
-table("Costs", ["64 clients", "writes/s", "relative", "latency in ms: median / 99 % / 99.9 %"], [
-    [name, spread(lines), f"{throughput(lines) / default * 100:.0f} %", latency(lines, "p50_us", "p99_us", "p999_us")]
-    for name, lines in (
-        ("default settings", read("default")), ("without snapshots", read("no-snapshots")),
-        ("TCP between the nodes", read("tcp")), ("TCP with TLS between the nodes", read("tls")),
-        ("storage in memory", read("memory")))])
+    rows = []
+    for line in read("recoveries"):
+        key, unit = ("ms", "ms") if "ms" in line else ("mb_s", "MB/s")
+        rows.append([line["workload"], *(f"{line[kind + key]:,.0f} {unit}" for kind in ("", "lowest_", "highest_"))])
+    table("Recovery", ["", "median", "lowest", "highest"], rows)
 
-rows = []
-for line in read("recoveries"):
-    key, unit = ("ms", "ms") if "ms" in line else ("mb_s", "MB/s")
-    rows.append([line["workload"], *(f"{line[kind + key]:,.0f} {unit}" for kind in ("", "lowest_", "highest_"))])
-table("Recovery", ["", "median", "lowest", "highest"], rows)
+    limit = read("limit")[0]["limit"]
+    table("Parts of the limit", ["", "time"], [[name, f"{limit[key]:,.0f}\u00a0µs"] for name, key in (
+        ("one sync of a small write, on three nodes at the same time", "fdatasync_us"),
+        ("two syncs, one after the other, as LMDB needs without a write-ahead log", "paged_commit_us"),
+        ("a round trip between two processes over a Unix socket", "peer_round_trip_polling_us"),
+        ("waking a thread", "wake_up_us"))])
 
-limit = read("limit")[0]["limit"]
-table("Parts of the limit", ["", "time"], [[name, f"{limit[key]:,.0f}\u00a0µs"] for name, key in (
-    ("one sync of a small write, on three nodes at the same time", "fdatasync_us"),
-    ("two syncs, one after the other, as LMDB needs without a write-ahead log", "paged_commit_us"),
-    ("a round trip between two processes over a Unix socket", "peer_round_trip_polling_us"),
-    ("waking a thread", "wake_up_us"))])
 
-if len(sys.argv) == 2:
+page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
+parts = [part for part in (("comparison", "comparison.json", show_comparison),
+                           ("measurements", "system.txt", show_measurements)) if (results / part[1]).exists()]
+if not parts:
+    sys.exit(f"show-performance: {results} has no results")
+for name, _, show in parts:
+    text.clear()
+    show()
+    if page:
+        start, end = f"<!-- generated: {name} -->", "<!-- end -->"
+        section = "\n".join([f"{start}\n", *text, end])
+        page.write_text(re.sub(f"{start}.*?{end}", lambda _: section, page.read_text(), flags=re.DOTALL))
     print("\n".join(text))
-else:
-    page = pathlib.Path(sys.argv[2])
-    start, end = "<!-- generated: measurements -->", "<!-- end -->"
-    section = "\n".join([f"{start}\n", *text, end])
-    page.write_text(re.sub(f"{start}.*?{end}", lambda _: section, page.read_text(), flags=re.DOTALL))
-    for drawing in results.glob("performance-*.svg"):
-        shutil.copy(drawing, page.parent)
+if page and (results / "comparison.json").exists():
+    draw_comparison(page.parent)

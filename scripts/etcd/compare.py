@@ -1,0 +1,98 @@
+"""Measures three raftd and three etcd through etcd's API, with the same clients, in turns. Takes about 6 minutes.
+
+Each turn starts a new cluster with default settings, on TCP, with its data in DIRECTORY. The results are lines of JSON in
+DIRECTORY/comparison.json, for scripts/show-performance.py. BINARIES is the directory of raftd.
+"""
+import argparse, datetime, json, os, pathlib, re, subprocess, sys, tempfile, time
+from api import JSONClient, encode
+from cluster import ROOT, Cluster
+
+KEY, VALUE = b"key-000000000000", b"v" * 256
+H2LOAD = {"writes": (1, 64, 1024), "reads": (64, 1024)}  # The numbers of clients that h2load measures too.
+
+
+def output(*command):
+    result = subprocess.run([str(word) for word in command], capture_output=True, text=True)
+    if result.returncode:
+        sys.exit(f"compare: {' '.join(map(str, command))} has failed: {result.stderr[-1000:]}")
+    return result.stdout
+
+
+def processor_time(cluster):
+    """Returns the microseconds that all nodes have used."""
+    rows = (pathlib.Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
+            for process in cluster.processes.values())
+    return sum(int(row[11]) + int(row[12]) for row in rows) * 1e6 / os.sysconf("SC_CLK_TCK")
+
+
+def go(cluster, workload, clients, seconds):
+    leader = cluster.leader()
+    order = [leader, (leader + 1) % 3, (leader + 2) % 3]
+    return json.loads(output(
+        "load", "-workload", workload, "-clients", clients, "-duration", f"{seconds}s",
+        "-endpoints", ",".join(cluster.addresses[node] for node in order),
+        "-pids", ",".join(str(cluster.processes[node].pid) for node in order)))
+
+
+def h2load(cluster, workload, clients, seconds):
+    method, request = ("Put", {"key": KEY, "value": VALUE}) if workload == "writes" else ("Range", {"key": KEY})
+    body, log, data = cluster.directory / "request", cluster.directory / "times", encode(method, request)
+    body.write_bytes(len(data).to_bytes(5, "big") + data)
+    log.unlink(missing_ok=True)
+    leader, connections = cluster.leader(), min(clients, 8)
+
+    def revision(): return JSONClient(cluster.addresses[leader]).call("Range", {"key": KEY})["header"]["revision"]
+    first, before = revision(), processor_time(cluster)
+    report = output(
+        "h2load", "--data", body, "--header", "content-type: application/grpc", "--header", "te: trailers",
+        "--clients", connections, "--max-concurrent-streams", clients // connections, "--log-file", log,
+        "--duration", f"{seconds * 1000:.0f}ms", f"{cluster.urls[leader]}/etcdserverpb.KV/{method}")
+    used = processor_time(cluster) - before
+    times = sorted(int(line.split()[2]) for line in log.read_text().splitlines())
+    # The status of HTTP is 200 even for a refused call. So count what the calls have caused.
+    done = revision() - first if workload == "writes" else int(re.search(r"\((\d+)\) data", report)[1]) // len(VALUE)
+    if not times or done < len(times):
+        sys.exit(f"compare: {cluster.system} has served only {done} of {len(times)} {workload} of h2load")
+    return {"ops_s": len(times) / seconds, "cpu_us": used / len(times),
+            "p50_us": times[len(times) // 2], "p99_us": times[len(times) * 99 // 100]}
+
+
+def turn(system, options):
+    """Yields one result for each row."""
+    with Cluster(system) as cluster:
+        version = re.search(r"\d+\.\d+\.\d+", output(cluster.program, "--version"))[0]
+        go(cluster, "fill", 1, 0)
+        rows = [(go, workload, count) for workload in H2LOAD for count in options.clients]
+        rows += [(h2load, workload, count) for workload in H2LOAD for count in H2LOAD[workload] if count in options.clients]
+        for client, workload, count in rows + [(go, "watchers", 1000), (go, "failover", 1)]:
+            row = {"system": f"{system} {version}", "client": client.__name__, "workload": workload, "clients": count}
+            yield row | client(cluster, workload, count, options.seconds)
+            if workload == "failover":
+                cluster.kill(next(node for node, process in cluster.processes.items() if process.poll() is not None))
+
+
+def main():
+    parser = argparse.ArgumentParser("compare.sh", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
+    parser.add_argument("directory", type=pathlib.Path, metavar="DIRECTORY", help="on the disk to measure")
+    parser.add_argument("--rounds", type=int, default=5, help="the number of runs for each median (5)")
+    parser.add_argument("--seconds", type=float, default=1.5, help="the duration of a run (1.5)")
+    parser.add_argument("--clients", type=int, nargs="+", default=[1, 4, 16, 64, 256, 1024])
+    options = parser.parse_args()
+    options.directory.mkdir(parents=True, exist_ok=True)
+    tempfile.tempdir = str(options.directory.resolve())
+    file_system = output("df", "--output=fstype", options.directory).split()[-1]
+    if file_system == "tmpfs":
+        sys.exit(f"compare: {options.directory} is in memory: choose a directory on a disk")
+    commit = subprocess.run(["git", "-C", ROOT, "rev-parse", "--short", "HEAD"], capture_output=True, text=True).stdout
+    (options.directory / "comparison.txt").write_text(
+        f"Measured on {datetime.date.today()}, commit {commit.strip() or 'unknown'}: medians of {options.rounds} runs of "
+        f"{options.seconds:g} s. The host has {len(os.sched_getaffinity(0))} cores, and {file_system} on its disk.\n")
+    with open(options.directory / "comparison.json", "w") as results:
+        for number in range(options.rounds):
+            for system in ("etcd", "raftd") if number % 2 else ("raftd", "etcd"):
+                print(time.strftime("%H:%M:%S"), f" round {number + 1} of {options.rounds}, {system}", file=sys.stderr)
+                for row in turn(system, options):
+                    print(json.dumps(row), file=results, flush=True)
+
+
+main()
