@@ -23,7 +23,7 @@ TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Client|Daemon
 # The programs that tests start, beside raftd and raftctl.
 TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
 # The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.
-HEAVY_TRAITS := TLS
+HEAVY_TRAITS := TLS,Etcd
 comma := ,
 PLUGIN_TESTS := '\#if ($(subst $(comma),|,$(HEAVY_TRAITS)))\b'
 # `make prove` also runs the files of tests that have more cases then, or that need the switches.
@@ -36,8 +36,10 @@ endif
 # Programs to install hold the Swift runtime, so that they run where no toolchain is. They are built apart, for the flag
 # would rebuild everything.
 STATIC := -c release --static-swift-stdlib
-# Installed programs have TLS. A package of its own enables this trait where its manifest names swift-raft.
-TLS := --traits default,TLS
+# Installed programs have the heavy traits. A package of its own enables them where its manifest names swift-raft.
+INSTALLED := --traits default,$(HEAVY_TRAITS)
+# Checks from outside use these programs, unless BINARIES is the directory of others.
+CHECKED := $(if $(BINARIES),,static)
 DAEMON ?= raftd
 PACKAGE ?= .
 PROGRAMS = $(abspath $(PACKAGE))/.build/static
@@ -47,13 +49,15 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
-	large raft-check release-check check-static check-traits check-metrics check-servers test-system trace-levels trace-cost budget core \
-	bench lint docs release static install deb deps
+	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd test-system trace-levels trace-cost \
+	budget core bench lint docs release static install deb deps
 
-# Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost.
+# Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
+# uses it too, through etcd's API.
+run: TRAITS := $(if $(filter 1,$(ETCD)),--traits default$(comma)Etcd)
 run: deps
-	@$(SWIFT) build $(QUICK) --product raftd
-	@$(SWIFT) build $(QUICK) --product raftctl
+	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftd
+	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftctl
 	@BINARIES=.build/debug scripts/run-demo.sh
 
 # One write's trace through three nodes.
@@ -72,6 +76,7 @@ test-plugins: deps
 		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
 	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
 		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
+	@BINARIES=.build-test/debug scripts/etcd/check.sh model
 
 # The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers; the thread sanitizer;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
@@ -110,11 +115,12 @@ sanitize-thread sanitize-address: sanitize-%: deps
 	@ASAN_OPTIONS=detect_leaks=0 scripts/run-tests.sh .build-$*/debug \
 		'^Raft(Client|Platform)Tests' '^(?!Raft(Client|Platform)Tests)'
 
-# Attacks real nodes on their sockets, ten minutes or SECONDS long.
+# Attacks real nodes on their sockets, ten minutes or SECONDS long. Then their gateway for etcd's API, as long again.
 fuzz: SECONDS := 600
-fuzz: raft-check
+fuzz: raft-check $(CHECKED)
 	@$(SWIFT) build $(PROVE) --product raftd
 	@$(CHECK) fuzz --duration $(SECONDS)
+	@DURATION=$(SECONDS) scripts/etcd/check.sh fuzz
 
 # Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
 generate: deps
@@ -152,15 +158,20 @@ raft-check: switches
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
-release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers
+release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd
 
-# Checks that the programs to install have TLS, need no Swift toolchain, and work.
+# Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, and work.
 check-static: static
 	@for program in .build/static/release/{raftd,raftctl}; do \
 		grep -q CNIOBoringSSL $$program || { echo "FAILED: $$program has no TLS"; exit 1; }; \
 		! ldd $$program | grep -E 'libswift|libFoundation' || { echo "FAILED: $$program needs a Swift toolchain"; exit 1; }; \
 	done
-	@BINARIES=.build/static/release scripts/run-demo.sh
+	@BINARIES=.build/static/release ETCD=1 scripts/run-demo.sh
+
+# Compares the gateway for etcd's API with real etcd, runs etcdctl, Patroni and Kubernetes on it, and checks its guarantees
+# under faults. Needs root. PARTS chooses some: see the script.
+check-etcd: $(CHECKED)
+	@scripts/etcd/check.sh $(PARTS)
 
 # The traits that no other build has: fewer levels of events, and no journald.
 check-traits: trace-levels
@@ -229,8 +240,8 @@ release: deps
 
 # Builds raftctl, and raftd or another DAEMON, which is a product of the package in the folder PACKAGE.
 static: deps
-	@$(SWIFT) build $(STATIC) $(TLS) --scratch-path .build/static --product raftctl
-	@$(SWIFT) build $(STATIC) $(if $(filter .,$(PACKAGE)),$(TLS)) --package-path $(PACKAGE) --scratch-path $(PROGRAMS) \
+	@$(SWIFT) build $(STATIC) $(INSTALLED) --scratch-path .build/static --product raftctl
+	@$(SWIFT) build $(STATIC) $(if $(filter .,$(PACKAGE)),$(INSTALLED)) --package-path $(PACKAGE) --scratch-path $(PROGRAMS) \
 		--product $(DAEMON)
 
 # Installs these programs with their manuals and units.

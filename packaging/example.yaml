@@ -7,5 +7,7 @@ transport: { listen: ["unix:/run/raftd/1.sock"] }
 clients: { listen: ["unix:/run/raftd/1.client.sock"] }
 members: ["1=unix:/run/raftd/1.sock", "2=unix:/run/raftd/2.sock", "3=unix:/run/raftd/3.sock"]
 bootstrap: true                        # form the cluster from exactly these members, when all of them run and have no data
+# To serve etcd's API too, for etcdctl, curl and other clients of etcd, remove the # below. Each node needs its own port.
+# gateways: { etcd: { listen: ["tcp:127.0.0.1:23791"] } }
 raft: { heartbeat: 50ms, election: 150ms..300ms }
 tracing: { sink: auto, level: info }

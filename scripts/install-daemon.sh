@@ -30,6 +30,8 @@ render raftd.sysusers "lib/sysusers.d/$daemon.conf"
 render raftd.tmpfiles "lib/tmpfiles.d/$daemon.conf"
 render raftd.catalog "lib/systemd/catalog/$daemon.catalog"
 render example.yaml "share/doc/$daemon/example.yaml"
+# Another daemon need not have the gateway that the example mentions.
+[ "$daemon" = raftd ] || sed -i '/^# .*etcd[:,]/d' "$root/share/doc/$daemon/example.yaml"
 
 share=$root/share
 pages=$(mktemp -d)

@@ -48,7 +48,7 @@ depends=$(for program in "$daemon" raftctl; do dependencies "$root/usr/bin/$prog
 # The settings of three nodes of a cluster. They only differ in the node's number, which may also be in the daemon's name.
 mkdir -p "$root/etc/$daemon"
 for id in 1 2 3; do
-    sed -E "s/^# Node 1 /# Node $id /; /^(node|transport|clients):/s/([ /])1([,. ])/\1$id\2/g" \
+    sed -E "s/^# Node 1 /# Node $id /; s/:23791/:2379$id/; /^(node|transport|clients):/s/([ /])1([,. ])/\1$id\2/g" \
         "$doc/example.yaml" >"$root/etc/$daemon/$id.yaml"
 done
 install -m 644 NOTICE "$doc/NOTICE"
@@ -78,7 +78,7 @@ Installed-Size: $(du -sk --exclude DEBIAN "$root" | cut -f 1)
 Description: replicated state machine by the Raft consensus algorithm
  $daemon is a node of a cluster that keeps its state on several hosts
  or disks. The state survives the loss of a minority of them. raftctl is the
- command line client and administers a cluster.
+ command line client and administers a cluster.$([ "$daemon" != raftd ] || echo " raftd also speaks etcd's API.")
  .
  The files in /etc/$daemon are the settings of a cluster of three nodes on this
  host. To start it:

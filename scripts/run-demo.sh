@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Starts a cluster of three processes, kills the leader, and shows that no acknowledged write is lost (`make run`).
 #
-# KEEP=1 leaves the cluster running. BINARIES is the directory of raftd and raftctl.
+# KEEP=1 leaves the cluster running. ETCD=1 also shows etcd's API, on the ports 23791 to 23793 of loopback.
+# BINARIES is the directory of raftd and raftctl.
 set -euo pipefail
 
 binaries=${BINARIES:-.build/release}
@@ -50,6 +51,19 @@ field() {
 }
 milliseconds() { echo $((($(date +%s%N) - $1) / 1000000)); }
 
+uses_etcd() { [ "${ETCD:-0}" = 1 ]; }
+# post ID PATH JSON PATTERN: shows a call of etcd's API at a node, and its answer, which must match. A watch has no end, so
+# it is read for a second.
+post() {
+    local url=http://127.0.0.1:2379$1/v3/$2 seconds=10 answer
+    [ "$2" != watch ] || seconds=1
+    echo "\$ curl $url -d '$3'"
+    answer=$(curl --silent --noproxy '*' --max-time $seconds "$url" -d "$3") || true
+    echo "$answer"
+    [[ $answer =~ $4 ]] || fail "node $1 did not answer $2 as expected"
+}
+if uses_etcd; then command -v curl >/dev/null || "$(dirname "$0")/install-packages.sh" curl; fi
+
 start() {
     "$binaries/raftd" run --config "$directory/$1.yaml" >"$directory/$1.out" 2>>"$directory/$1.log" &
     process[$1]=$!
@@ -81,6 +95,7 @@ clients: { listen: ["unix:$directory/$id.client.sock"] }
 machine: { module: keyvalue }
 tracing: { sink: stderr, level: info }
 YAML
+    if uses_etcd; then echo "gateways: { etcd: { listen: [\"tcp:127.0.0.1:2379$id\"] } }" >>"$directory/$id.yaml"; fi
     "$binaries/raftd" check --config "$directory/$id.yaml" >/dev/null
     start "$id"
 done
@@ -100,6 +115,12 @@ done
 wrote_in=$(milliseconds "$before")
 [ "$(ctl get key-1)" = value-1 ] || fail "key-1 does not have its value"
 echo "took $wrote_in ms, with one raftctl process for each write; get key-1 prints $(ctl get key-1)"
+
+if uses_etcd; then
+    say "Write color=red through etcd's API at the leader; keys and values are in base64"
+    post "$leader" kv/put '{"key":"Y29sb3I=","value":"cmVk"}' '"revision"'
+    echo "raftctl get color prints $(ctl get color)"
+fi
 
 say "Kill the leader, node $leader, with SIGKILL"
 old=$leader
@@ -121,6 +142,13 @@ found=$(wc -l <"$directory/list.txt")
 for number in $(seq 1 "$writes"); do printf 'key-%s\tvalue-%s\n' "$number" "$number"; done | LC_ALL=C sort >"$directory/expected.txt"
 LC_ALL=C sort "$directory/list.txt" | cmp -s - "$directory/expected.txt" || fail "a key has a wrong value"
 echo "all $found keys have their values"
+
+if uses_etcd; then
+    say "Read color at one survivor, write color=blue at the other, and watch both changes"
+    post "${survivors[0]}" kv/range '{"key":"Y29sb3I="}' '"value":"cmVk"'
+    post "${survivors[1]}" kv/put '{"key":"Y29sb3I=","value":"Ymx1ZQ=="}' '"revision"'
+    post "${survivors[0]}" watch '{"create_request":{"key":"Y29sb3I=","start_revision":1}}' 'cmVk.*Ymx1ZQ=='
+fi
 
 say "Restart node $old and wait until it has caught up"
 before=$(date +%s%N)
@@ -153,5 +181,6 @@ if [ "${KEEP:-0}" = 1 ]; then
     say "The cluster is still running. To use it:"
     echo "export RAFTCTL_ENDPOINTS=$RAFTCTL_ENDPOINTS"
     echo "$binaries/raftctl status"
+    if uses_etcd; then echo "export ETCDCTL_ENDPOINTS=127.0.0.1:23791,127.0.0.1:23792,127.0.0.1:23793"; fi
     echo "To stop it: kill ${process[*]}; rm -rf $directory"
 fi
