@@ -76,7 +76,7 @@ test-plugins: deps
 		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
 	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
 		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
-	@BINARIES=.build-test/debug scripts/etcd/check.sh model
+	@BINARIES=.build-test/debug scripts/etcd/check.sh model edges
 
 # The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers; the thread sanitizer;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.

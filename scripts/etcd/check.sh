@@ -4,7 +4,8 @@
 # usage: scripts/etcd/check.sh [PART...]    by default all parts but `fuzz`, as for `make check-etcd`
 #
 #   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
-#   etcd         many more of them get the same answers as from real etcd
+#   edges        locks, elections, large messages and other cases that they do not reach (`make test-plugins`)
+#   etcd         many more random requests get the same answers as from real etcd
 #   etcdctl      etcdctl works, also with TLS and roles
 #   patroni      Patroni switches PostgreSQL over; needs root
 #   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
@@ -13,8 +14,10 @@
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
 #
 # BINARIES is the directory of raftd, with the traits Etcd and TLS; by default .build/static/release.
+# SYSTEM=etcd puts real etcd in its place, to test a check itself. Parts with TLS then fail.
 . "$(dirname "$0")/common.sh"
 get_python
+[ "${SYSTEM:-}" != etcd ] || get_etcd
 cluster() { $python "$here/cluster.py" "$@"; }
 faults() { $python "$here/faults.py" "$@"; }
 
@@ -37,11 +40,12 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model etcd etcdctl patroni kubernetes faults checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl patroni kubernetes faults checks
 for part; do
     echo "== $part"
     case $part in
         model) with_model none cluster bash -c 'compare "$@"' - "${model[@]}" --seed 4 --runs 2 --steps 400 ;;
+        edges) $python "$here/edges.py" ;;
         etcd)
             get_etcd
             reference=http://127.0.0.1:$((PORT + 2)) peer=http://127.0.0.1:$((PORT + 3))

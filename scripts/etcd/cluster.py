@@ -31,7 +31,7 @@ def free_ports():
 class Cluster:
     """Three processes of raftd or of etcd, with default settings. Their numbers are 0 to 2."""
 
-    def __init__(self, system="raftd", tls=False, partitions=False):
+    def __init__(self, system=SYSTEM, tls=False, partitions=False):
         self.system, self.processes, self.tls = system, {}, None
         self.program = shutil.which(BINARIES / "raftd" if system == "raftd" else "etcd")
         if not self.program:
@@ -179,7 +179,6 @@ def kill_leaders(cluster, listener):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--system", choices=["raftd", "etcd"], default=SYSTEM)
     parser.add_argument("--tls", action="store_true", help="only for raftd")
     parser.add_argument("--kill-leader", action="store_true", help="kill and restart the leader of the running cluster")
     parser.add_argument("command", nargs=argparse.REMAINDER)
@@ -188,7 +187,7 @@ def main():
         with socket.socket(socket.AF_UNIX) as control:
             control.connect(os.environ["CLUSTER_CONTROL"])
             return print(control.recv(100).decode())
-    with Cluster(options.system, options.tls) as cluster:
+    with Cluster(tls=options.tls) as cluster:
         control = str(cluster.directory / "control")
         background(kill_leaders, cluster, socket.create_server(control, family=socket.AF_UNIX))
         variables = {"ENDPOINTS": ",".join(cluster.urls), "FOLLOWER": cluster.urls[cluster.leader() - 1],

@@ -9,7 +9,7 @@
 import argparse, bisect, collections, itertools, queue, random, signal, sys, threading, time, traceback
 import grpc
 from api import METHODS, Refused, connect, decode, encode
-from cluster import NODES, SYSTEM, Cluster, background
+from cluster import NODES, Cluster, background
 
 KEYS = [b"key/%d" % number for number in range(6)]
 ALL = {"key": b"\0", "range_end": b"\0"}
@@ -300,13 +300,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=120)
     parser.add_argument("--clients", type=int, default=6, help="the number of writers, of readers and of lease holders")
-    parser.add_argument("--system", choices=["raftd", "etcd"], default=SYSTEM)
     parser.add_argument("--serializable", action="store_true", help="allow stale reads, so that the check must fail")
     parser.add_argument("--model", type=int, metavar="PORT", help="use a new model.py in place of a cluster")
     options = parser.parse_args()
     if options.model:
         return run([(f"127.0.0.1:{options.model}", f"127.0.0.1:{options.model + 1}")], options)
-    with Cluster(options.system, partitions=True) as cluster:
+    with Cluster(partitions=True) as cluster:
         run([(address, address) for address in cluster.addresses], options, cluster)
 
 
