@@ -50,7 +50,8 @@ if [ "${1:-}" = --kill-leaders ]; then
     write() {
         for ((n = 0; ; n++)); do
             [ ! -e "$work/enough" ] || return 0
-            k create configmap "during-$n" -o name 2>/dev/null || true
+            k create -o name -f - <<<'{"apiVersion":"v1","kind":"ConfigMap",
+                "metadata":{"name":"during-'$n'","labels":{"during":"yes"}}}' 2>/dev/null || true
         done
     }
     start acknowledged write
@@ -73,7 +74,7 @@ expect 'delete a collection' 'ConfigMapList' k delete --raw "$maps?labelSelector
 await 30 'watch saw everything' '^300 300 $' sh -c "grep -c '^ADDED *many' $work/watch; grep -c '^DELETED *many' $work/watch"
 await 90 compaction 'Expired|too old' k get --raw "$maps?resourceVersion=$old&resourceVersionMatch=Exact"
 k create secret generic newer >/dev/null  # The cache of config maps now needs a progress reply.
-expect 'consistent list' '^1 $' count configmaps
+expect 'consistent list' '^1 $' count configmaps -l '!during'
 expect 'progress requests are on' '^0 $' grep -c 'RequestWatchProgress feature is not supported' "$work/server"
 kill -9 $pid
 wait $pid 2>/dev/null || true
