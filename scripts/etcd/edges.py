@@ -115,8 +115,9 @@ def check_large_messages():
     equal(len(Stream("Range", span, None).next()["kvs"]), 6)
     page = Stream("Range", {**span, "limit": 4, "sort_target": "MOD", "sort_order": "DESCEND"}, None).next()
     equal(([item["key"][-1:] for item in page["kvs"]], page["more"], page["count"]), ([b"5", b"4", b"3", b"2"], True, 6))
+    equal(len(Stream("Txn", {"success": [{"request_range": span}]}, None).next()["responses"][0]["response_range"]["kvs"]), 6)
     equal(refusal(binary, "Put", {"key": b"a", "value": bytes(1_600_000)}), (3, "etcdserver: request is too large"))
-    binary.call("DeleteRange", span)
+    equal(len(Stream("DeleteRange", {**span, "prev_kv": True}, None).next()["prev_kvs"]), 6)
     for fragment in False, True:
         watch = Stream("Watch", {"create_request": {**span, "start_revision": revision + 1, "prev_kv": True, "fragment": fragment}})
         parts = [watch.next(), watch.next()][1:]

@@ -53,7 +53,7 @@ def invent(dice, kind, depth=0):
     def value(part):
         if part.enum: return dice.choice(part.enum)
         if part.type in FIELDS: return invent(dice, part.type, depth + 1)
-        if part.type == "y": return dice.choice([b"\0\0", b"a", b"a/", b"b", b"a" * 5000])
+        if part.type == "y": return dice.choice([b"\0\0", b"a", b"a/", b"b", b"a" * 5000, b"a" * 40000])
         return {"b": True, "s": "text"}.get(part.type) or dice.choice(NUMBERS)
     chosen = [part for part in FIELDS[kind].values() if dice.random() < (0.9 if part.name == "key" else 0.5) and depth < 5]
     members = [part for part in chosen if part.oneof]
