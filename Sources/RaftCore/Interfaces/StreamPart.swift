@@ -47,9 +47,10 @@ public struct StreamWait: Hashable, Sendable {
 /// A cursor does not move while its stream waits. With this knowledge a state machine can move it past the commands
 /// that did not concern the stream, even if it has dropped their history.
 public enum StreamWakeUp: Hashable, Sendable {
-    /// The node promises nothing: the stream has just begun on it, did not wait, or a snapshot has replaced the state.
+    /// The node promises nothing: the stream has just begun on it, or did not wait.
     case unknown
-    /// A command concerned the stream. None did up to this ``StateMachine/streamPosition``.
+    /// A command concerned the stream, or a snapshot has replaced the state. No command concerned it up to this
+    /// ``StateMachine/streamPosition``.
     case changed(after: Int64)
     /// No command concerned the stream. The node asks for progress only.
     case idle

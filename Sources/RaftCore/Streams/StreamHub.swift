@@ -81,8 +81,11 @@ package final class StreamHub: Sendable {
         change { $0.table.wake(concernedBy: keys, as: .changed(after: before)) }
     }
 
-    /// Wakes all streams, because a snapshot has replaced the state.
-    package func stateReplaced() { change { $0.table.wake(concernedBy: nil, as: .unknown) } }
+    /// Wakes all streams, because a snapshot has replaced the state. Nothing concerned them in the state before it.
+    package func stateReplaced() {
+        let before = position.load(ordering: .relaxed)
+        change { $0.table.wake(concernedBy: nil, as: .changed(after: before)) }
+    }
 
     /// Asks `machine` for a part of each stream that is due, and requests another turn if some are left.
     /// - Parameter hasTime: Called after each part. Commands wait while this function runs.

@@ -151,7 +151,7 @@ struct StreamHubTests {
         }
     }
 
-    @Test("A snapshot wakes all streams without a promise, but keeps that of an earlier change")
+    @Test("A snapshot wakes all streams with the position before it, but keeps that of an earlier change")
     func snapshot() {
         let (idle, woken) = (node.waiting(for: 1), node.waiting(for: 2))
         node.apply(3, 2)
@@ -159,7 +159,7 @@ struct StreamHubTests {
         node.hub.stateReplaced()
         for reader in [idle, woken] { reader.want() }
         node.serve()
-        #expect(idle.take() == ["unknown"] && woken.take() == ["changed(after: 1)"])
+        #expect(idle.take() == ["changed(after: 2)"] && woken.take() == ["changed(after: 1)"])
     }
 
     @Test("Without room the state machine is not asked, and the wake-up is kept")
