@@ -27,10 +27,15 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
 
     /// Answers an encoded query.
     /// - Throws: `CommandRefused` for a query that cannot be decoded; or the error of the state machine.
-    public func answer(_ query: [UInt8]) throws -> [UInt8] {
+    public func answer(_ query: [UInt8]) throws -> [UInt8] { try answer(query, unlessSlow: false) ?? [] }
+
+    /// Answers an encoded query, or returns nil if `unlessSlow` is true and the query is slow.
+    package func answer(_ query: [UInt8], unlessSlow: Bool) throws -> [UInt8]? {
         var answer: [UInt8] = []
-        try query.withUnsafeBytes { try machine.answer(encoded: $0, into: &answer) }
-        return answer
+        let isAnswered = try query.withUnsafeBytes {
+            try machine.answer(encoded: $0, into: &answer, unlessSlow: unlessSlow)
+        }
+        return isAnswered ? answer : nil
     }
 
     public func stream(_ cursor: [UInt8], after wakeUp: StreamWakeUp) throws -> StreamPart<[UInt8], [UInt8]> {

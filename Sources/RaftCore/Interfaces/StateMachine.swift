@@ -48,6 +48,11 @@ public protocol StateMachine: Sendable {
     /// - Throws: any error, to refuse the query. Only the caller of the query is affected.
     func answer(_ query: Query) throws -> Answer
 
+    /// Returns whether the answer to a query may take more than about a millisecond. Default: false.
+    ///
+    /// A node answers such a query of a remote client on another thread, where it delays no commands and heartbeats.
+    func isSlow(_ query: Query) -> Bool
+
     /// Tells the state machine which entry is applied next (rule C4). Default: does nothing.
     ///
     /// Called before each entry, including entries without a command. A state machine that needs the index, the time or
@@ -195,7 +200,8 @@ public protocol StateMachine: Sendable {
     /// Decodes a query, and appends the encoded answer to `answer`. Do not implement this function.
     ///
     /// The framework calls it for each query of a remote client.
-    func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8]) throws
+    /// - Returns: False, without an answer, if `unlessSlow` is true and the query is slow.
+    func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws -> Bool
 }
 
 extension StateMachine {
@@ -205,6 +211,7 @@ extension StateMachine {
     public static var version: Int { 1 }
     public static func version(of command: Command) -> Int { 1 }
     public mutating func advance(to entry: EntryPosition) {}
+    public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }
     public var metrics: [StateMachineMetric] { [] }
 
@@ -227,17 +234,23 @@ extension StateMachine {
     }
 
     @inlinable
-    public func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8]) throws {
+    public func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws
+        -> Bool
+    {
         let decoded: Query
         do { decoded = try Self.decodeQuery(query) } catch { throw CommandRefused(undecodableQuery: error) }
+        if unlessSlow, isSlow(decoded) { return false }
         try Self.encodeAnswer(self.answer(decoded), into: &answer)
+        return true
     }
 }
 
 extension StateMachine where Query == Never {
     public func answer(_ query: Never) -> Answer {}
 
-    public func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8]) throws {
+    public func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws
+        -> Bool
+    {
         throw CommandRefused("a \(Self.self) answers no queries")
     }
 }

@@ -55,22 +55,24 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void
     ) {
         @Sendable func answer(from machine: AnyStateMachine) {
-            completion(
-                room() == .none
-                    ? .failure(
-                        RaftError(
-                            .overloaded,
-                            "the client has too many unread answers: read them before sending more requests"))
-                    : Self.answer(query, from: machine))
+            guard room() != .none else {
+                let message = "the client has too many unread answers: read them before sending more requests"
+                return completion(.failure(RaftError(.overloaded, message)))
+            }
+            completion(Result { try machine.answer(query) }.mapError { RaftError(refusal: $0) })
         }
         calls.read(guarantee, trace) { [answerer] result in
             switch result {
             case .success(let machine):
-                // A list request of thirty bytes may ask for ten thousand entries. If many answers were made already,
-                // this one is made on another thread, because the driver has other work.
-                guard room() == .little, answerer.schedule({ answer(from: machine) }) else {
-                    return answer(from: machine)
-                }
+                // A list request of thirty bytes may ask for ten thousand entries. If the query is slow, or many
+                // answers were made already, this one is made on another thread, because the driver has other work.
+                let room = room()
+                do {
+                    if room == .plenty, let answer = try machine.answer(query, unlessSlow: true) {
+                        return completion(.success(answer))
+                    }
+                } catch { return completion(.failure(RaftError(refusal: error))) }
+                if room == .none || !answerer.schedule({ answer(from: machine) }) { answer(from: machine) }
             case .failure(let error): completion(.failure(error))
             }
         }
@@ -184,13 +186,5 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void
     ) {
         bodies.read(snapshot, at: offset, count: count, hasRoom: hasRoom, completion: completion)
-    }
-
-    private static func answer(_ query: [UInt8], from machine: AnyStateMachine) -> Result<[UInt8], RaftError> {
-        do {
-            return .success(try machine.answer(query))
-        } catch {
-            return .failure(RaftError(refusal: error))
-        }
     }
 }
