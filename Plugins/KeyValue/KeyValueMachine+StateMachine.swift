@@ -10,11 +10,12 @@ extension KeyValueMachine: StateMachine {
     /// Always true, because a usual command takes only about a microsecond.
     public var isInline: Bool { true }
 
-    /// The next ``KeyValueCommand/tick``: when a lease ends, history becomes too old, or memory is to be freed.
+    /// The next ``KeyValueCommand/tick``: when a lease or a restore ends, history is too old, or memory is to be freed.
     public var nextTimer: CommandTimer<KeyValueCommand>? {
         let (lease, history) = (state.leases.earliest?.deadline, retention.deadline)
-        guard lease != nil || history != nil else { return nil }
-        return CommandTimer(at: .nanoseconds(min(lease ?? .max, history ?? .max)), .tick)
+        let restore = restoration.pending?.deadline
+        guard lease != nil || history != nil || restore != nil else { return nil }
+        return CommandTimer(at: .nanoseconds(min(lease ?? .max, history ?? .max, restore ?? .max)), .tick)
     }
 
     /// Takes the log's time from the next entry.

@@ -76,7 +76,9 @@ public struct KeyValueMachine: Sendable {
     public func read(
         _ transaction: KeyValueTransaction, atMost bytes: Int = KeyValueLimits.resultBytes
     ) throws(KeyValueError) -> TransactionResult {
-        var plan = try TransactionPlan(transaction, on: state, sizeLimit: 0)
+        // A slow query delays no commands.
+        var plan = try TransactionPlan(
+            transaction, on: state, sizeLimit: 0, visitLimit: 100 * KeyValueLimits.visitedKeys)
         guard transaction.isReadOnly else {
             throw KeyValueError(.notReadOnly, "a query cannot put or delete; propose the transaction as a command")
         }
@@ -143,7 +145,8 @@ public struct KeyValueMachine: Sendable {
             return .put(state.put(put))
         case .delete(let delete):
             try delete.span.checkForm()
-            var room = KeyValueLimits.resultBytes
+            var (room, deletions) = (KeyValueLimits.resultBytes, 0)
+            try state.check(delete, adding: &deletions)
             return .delete(try state.delete(delete, room: &room))
         case .transaction(let transaction):
             var plan = try TransactionPlan(transaction, on: state, sizeLimit: sizeLimit)
@@ -165,9 +168,10 @@ public struct KeyValueMachine: Sendable {
             // Before leases end, so that their revisions are not taken for old ones.
             retention.tick(&state, at: now)
             endDueLeases()
-        case .beginRestore(let id): return restoration.begin(id)
+            restoration.expire(at: now)
+        case .beginRestore(let id): return restoration.begin(id, at: now)
         case .restore(let id, let chunk, let items, let leases):
-            return try restoration.add(items, leases: leases, chunk: chunk, of: id, sizeLimit: sizeLimit)
+            return try restoration.add(items, leases: leases, chunk: chunk, of: id, sizeLimit: sizeLimit, at: now)
         case .endRestore(let id, let chunks, let keys, let lowest, let wallClock):
             let (output, restored) = restoration.end(id, chunks: chunks, keys: keys, before: count)
             if let restored { replaceState(with: restored, at: wallClock, atLeast: lowest) }

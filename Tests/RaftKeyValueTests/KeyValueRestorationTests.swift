@@ -133,4 +133,16 @@ struct KeyValueRestorationTests {
         }
         #expect(highest == 1_800_086_400_000_000)
     }
+
+    @Test("A restore that gets no chunk for ten minutes is dropped, also after a snapshot (K4)")
+    func expiry() throws {
+        var store = try DrivenMachine()
+        try store.apply(.beginRestore(7))
+        try store.wait(.seconds(599))
+        #expect(try store.apply(.restore(7, chunk: 0, items: items(0..<3))) == .restoring(next: 1))
+        try store.reload()
+        #expect(try store.wait(.seconds(599)) == 0)
+        #expect(try store.wait(.seconds(1)) == 1 && store.machine.nextTimer == nil)
+        #expect(try store.apply(.endRestore(7, chunks: 1, keys: 3)) == .noRestoration)
+    }
 }

@@ -1,5 +1,6 @@
 import RaftCore
 import RaftTesting
+import Synchronization
 import Testing
 
 @testable import RaftKeyValue
@@ -154,5 +155,34 @@ struct WatchTests {
             #expect(encoded.dropFirst() == [6, kind, 5, 0, 0, 0, 0, 0, 0, 0])
             #expect(try encoded.withUnsafeBytes { try KeyValueAnswer(decoding: $0) } == .watch(update))
         }
+    }
+
+    @Test("An idle watch goes on after a snapshot whose history begins before the node's last revision")
+    func installedSnapshot() throws {
+        var store = try DrivenMachine()
+        let hub = StreamHub { _ in }
+        let stream = NodeStream<KeyValueMachine>(.watch(WatchRequest(a)), in: hub)
+        defer { stream.close() }
+        let revisions = Mutex<[Revision]>([])
+        func read() {
+            stream.next { result in
+                guard case .watch(let update)? = try? result.get().answer else { return }
+                revisions.withLock { $0 += update.events.map(\.revision) }
+            }
+            hub.serve(store.machine)
+        }
+        stream.begin()
+        read()
+        for _ in 1...5 {
+            try store.put(0)
+            hub.applied(to: store.machine)
+        }
+        // The node misses these commands.
+        try store.apply(.put(key: [97], value: []))
+        try store.apply(.compact(6))
+        try store.reload()
+        hub.stateReplaced()
+        read()
+        #expect(revisions.withLock { $0 } == [7])
     }
 }

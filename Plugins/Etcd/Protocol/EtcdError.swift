@@ -82,6 +82,7 @@
             case .leaseProvided: .leaseProvided
             case .keyNotFound: .keyNotFound
             case .tooManyOperations: .tooManyOperations
+            case .tooManyKeys: Self(.invalidArgument, error.description)
             case .duplicateKey: etcd(.invalidArgument, "duplicate key given in txn request")
             case .resultTooLarge: .replyTooLarge
             case .leaseNotFound: etcd(.notFound, "requested lease not found")

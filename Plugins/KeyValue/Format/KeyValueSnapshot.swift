@@ -18,7 +18,7 @@ import RaftCore
 /// | restart | the wall clock of the last restore or recovery in microseconds, if there was one |
 /// | periods | their number; for each its first revision and its end |
 /// | state | see below |
-/// | running restore | its number, the next chunk (4 bytes), and a state |
+/// | running restore | its number, the next chunk (4 bytes), its deadline, and a state |
 /// | completed restore | its number, keys before, keys after |
 /// | gateways | the size of the rest (4 bytes), and a list of them as in the command `publish` |
 ///
@@ -71,6 +71,7 @@ struct KeyValueSnapshot: SnapshotView {
         if let pending = restoration.pending {
             try sink.write(pending.id)
             try sink.write(pending.next)
+            try sink.write(pending.deadline)
             try Self.write(pending.state, to: sink)
         }
         if let ended = restoration.ended {
@@ -154,7 +155,8 @@ struct KeyValueSnapshot: SnapshotView {
         machine.state = try readState(from: source)
         if flags.contains(.pendingRestore) {
             machine.restoration.pending = KeyValueRestoration.Pending(
-                id: try source.read(), next: try source.read(), state: try readState(from: source))
+                id: try source.read(), next: try source.read(), deadline: try source.read(),
+                state: try readState(from: source))
         }
         if flags.contains(.endedRestore) {
             machine.restoration.ended = KeyValueRestoration.Ended(

@@ -84,6 +84,8 @@ public struct LockHolder: Sendable {
     private var startedAt: Duration?
     /// The times at which the last confirmed renewal and the last confirmed read of the key were sent.
     private var renewedAt = Duration.zero, checkedAt = Duration.zero
+    /// The highest revision of the store that the holder has seen since its key was created.
+    private var seenRevision: Revision = 0
     /// The time of the first round since the last progress, and the last error since then.
     private var silence: (since: Duration, error: RaftError?)?
 
@@ -301,13 +303,14 @@ public struct LockHolder: Sendable {
             return
         case (.renew, .output(.renewed(let times, let revision))) where times.count == 1:
             guard times[0] != nil else { return handleLoss("the lease has ended or was revoked", at: now) }
-            guard !wasRestored(before: revision) else { return startAgain(at: now) }
+            guard !noticeRestore(before: revision) else { return handleLoss("the store was restored", at: now) }
             renewedAt = max(renewedAt, sentAt)
         case (.join, .output(.transaction(let result))):
             guard case .joining(let lease) = phase else { return }
             let items = result.items
             guard let own = items.first, own.lease == lease else { return startAgain(at: now) }
             (phase, checkedAt, silence) = (.waiting(lease, token: own.createRevision), sentAt, nil)
+            seenRevision = own.createRevision
             guard result.succeeded else { return sendCheck(at: now) }
             setPredecessor(items.dropFirst().first)
             watch(from: result.revision + 1, at: now)
@@ -316,7 +319,7 @@ public struct LockHolder: Sendable {
             guard let (lease, token) = place, items.first?.createRevision == token, items.first?.lease == lease else {
                 return handleLoss("its key was deleted", at: now)
             }
-            guard !wasRestored(before: result.revision) else { return startAgain(at: now) }
+            guard !noticeRestore(before: result.revision) else { return handleLoss("the store was restored", at: now) }
             checkedAt = max(checkedAt, sentAt)
             if result.results.count > 1 { setPredecessor(items.dropFirst().first) }
             watch(from: result.revision + 1, at: now)
@@ -374,12 +377,15 @@ public struct LockHolder: Sendable {
         }
     }
 
-    /// Returns whether a waiter's key is older than a restore, which makes the revision jump.
+    /// Records a revision, and returns whether it has jumped, which means that the key is older than a restore.
     ///
-    /// Higher tokens may have been given out between the backup and the restore, so the waiter needs a new one.
-    private func wasRestored(before revision: Revision) -> Bool {
-        guard case .waiting(_, let token) = phase else { return false }
-        return revision - token >= KeyValueMachine.restoreStep
+    /// Higher tokens may have been given out between the backup and the restore, so a waiter needs a new one. And the
+    /// key of a predecessor may be back, so a holder is no longer sure to be the first.
+    private mutating func noticeRestore(before revision: Revision) -> Bool {
+        guard prefix != nil, place != nil else { return false }
+        defer { seenRevision = max(seenRevision, revision) }
+        // A new cluster jumps from the revision of its backup, which is below the one that was seen.
+        return revision - seenRevision >= KeyValueMachine.restoreStep / 2
     }
 
     private mutating func handleLoss(_ reason: String, at now: Duration) {

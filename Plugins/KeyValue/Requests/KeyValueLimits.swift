@@ -6,6 +6,7 @@ public struct KeyValueLimits: Hashable, Sendable {
     /// The size of keys, history and leases above which puts and grants are refused; 0 for no limit. Default: 2 GiB.
     ///
     /// A store that reaches it compacts its history down to a sixteenth of this size, whatever the other limits say.
+    /// That much history does not count, so only present keys and leases keep a store full.
     public var sizeBytes: Int
     /// The age, in the log's time, after which history is compacted; zero for no such rule. Default: one hour.
     ///
@@ -31,8 +32,18 @@ public struct KeyValueLimits: Hashable, Sendable {
     public static var operations: Int { 128 }
     /// The maximum number of comparisons and operations in a transaction with all its nested ones.
     public static var nestedOperations: Int { 1024 }
-    /// The maximum number of keys that one transaction compares, filters or sorts. Every node does that work.
-    public static var visitedKeys: Int { 1_000_000 }
+    /// The maximum number of keys that one command compares, filters, sorts or reads in the past. Every node does that
+    /// work. A transaction in a query may visit a hundred times as many.
+    ///
+    /// Each 256 bytes of a compared or sorted value count as another key. For a range in the past, so does each change
+    /// of the store since its revision.
+    public static var visitedKeys: Int { 100_000 }
+    /// The maximum number of keys that one command deletes in ranges. Each full KiB of a key counts as another one.
+    public static var deletedKeys: Int { 25_000 }
+    /// The number of keys at which a lease takes no more. The end of a lease removes them in one step.
+    ///
+    /// For a new key of 1 KiB or more the number is lower: a half from 1 KiB on, a third from 2 KiB on, and so on.
+    public static var leaseKeys: Int { 10_000 }
     /// The maximum number of leases in a renewal or a list, and of items or leases in a chunk of a restore.
     public static var batchCount: Int { 10_000 }
     /// The size of the items in one page of a range. A single larger item is still returned.
@@ -41,6 +52,17 @@ public struct KeyValueLimits: Hashable, Sendable {
     public static var resultBytes: Int { 3 << 20 }
     /// The times to live of leases. A shorter one is raised, and a longer one is refused.
     public static var timeToLive: ClosedRange<Duration> { .seconds(2) ... .seconds(9_000_000_000) }
+
+    /// Returns the number of short keys whose delete takes as long as that of a key of this length.
+    static func weight(ofKey bytes: Int) -> Int { 1 + bytes / 1024 }
+
+    /// Returns the size of the history that a store keeps when it has reached its size limit.
+    static func keptHistory(of limit: Int) -> Int { limit / 16 }
+
+    /// Returns whether a store is too large to grow.
+    static func isFull(bytes: Int, historyBytes: Int, limit: Int) -> Bool {
+        limit > 0 && bytes > limit && bytes - limit > min(historyBytes, keptHistory(of: limit))
+    }
 
     /// Returns the nanoseconds that a lease gets if it asks for `wanted`.
     static func granted(_ wanted: Duration) throws(KeyValueError) -> Int64 {
@@ -68,5 +90,7 @@ public struct KeyValueStatus: Hashable, Sendable {
     public var limits: KeyValueLimits
 
     /// Whether puts and grants are refused because of ``KeyValueLimits/sizeBytes``.
-    public var isOverLimit: Bool { limits.sizeBytes > 0 && bytes > limits.sizeBytes }
+    public var isOverLimit: Bool {
+        KeyValueLimits.isFull(bytes: bytes, historyBytes: historyBytes, limit: limits.sizeBytes)
+    }
 }

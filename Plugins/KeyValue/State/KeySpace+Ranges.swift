@@ -31,33 +31,51 @@ extension KeySpace {
         if request.sortTarget == .key {
             scan(request.span, at: revision, isDescending: request.isDescending) { !request.admits($0) || add($0) }
         } else {
-            _ = sorted(request, at: revision).allSatisfy(add)
+            // One item after the page shows that there are more.
+            let page = min(request.limit > 0 ? request.limit : .max, max(0, bytes) / KeyValueLimits.versionOverhead + 1)
+            let needed = min(max(0, skip), result.count) + page + 1
+            _ = sorted(request, at: revision, count: needed).allSatisfy(add)
         }
         return (result, size)
     }
 
-    /// Returns views of the items in the order of the request, so that only those of one page are copied.
-    private func sorted(_ request: RangeRequest, at revision: Revision) -> [KeyVersion] {
-        var found: [(number: Int64, version: KeyVersion)] = []
+    /// Returns views of the first `count` items in the order of the request, so that only those of one page are copied.
+    private func sorted(_ request: RangeRequest, at revision: Revision, count: Int) -> [KeyVersion] {
+        typealias Entry = (number: Int64, place: Int, version: KeyVersion)
+        let (target, isDescending) = (request.sortTarget, request.isDescending)
+        func precedes(_ left: Entry, _ right: Entry) -> Bool {
+            if left.number != right.number { return (left.number < right.number) != isDescending }
+            if target == .value {
+                let order = left.version.withValue { value in right.version.withValue { value.compare(to: $0) } }
+                if order != 0 { return (order < 0) != isDescending }
+            }
+            return left.place < right.place
+        }
+
+        var found: [Entry] = []
+        var last: Entry?
+        var place = 0
         scan(request.span, at: revision) { version in
             guard request.admits(version) else { return true }
-            switch request.sortTarget {
-            case .version: found.append((version.header.version, version))
-            case .createRevision: found.append((version.header.createRevision, version))
-            case .modRevision: found.append((version.header.modRevision, version))
-            case .key, .value: found.append((0, version))
+            let number =
+                switch target {
+                case .version: version.header.version
+                case .createRevision: version.header.createRevision
+                case .modRevision: version.header.modRevision
+                case .key, .value: Int64(0)
+                }
+            place += 1
+            if let last, precedes(last, (number, place, version)) { return true }
+            found.append((number, place, version))
+            if found.count / 2 >= count {
+                found.sort(by: precedes)
+                found.removeLast(found.count - count)
+                last = found.last
             }
             return true
         }
-        found.sort { left, right in
-            if left.number != right.number { return (left.number < right.number) != request.isDescending }
-            if request.sortTarget == .value {
-                let order = left.version.withValue { value in right.version.withValue { value.compare(to: $0) } }
-                if order != 0 { return (order < 0) != request.isDescending }
-            }
-            return left.version.row.key.compare(to: right.version.row.key) < 0
-        }
-        return found.map(\.version)
+        found.sort(by: precedes)
+        return found.prefix(count).map(\.version)
     }
 
     /// Returns whether a comparison holds for each present key in its span.

@@ -3,13 +3,15 @@
 /// A restore begins, sends its leases and items in numbered chunks, and ends. Until then they are gathered beside the
 /// present state and are not visible. The final command replaces the present state, at the same index on every node.
 /// Each command carries the number of its restore, so that repeating it has no further effect. Only one restore runs at
-/// a time, and a new one replaces one that never ended.
+/// a time, and a new one replaces one that never ended. A restore that gets no chunk for ten minutes is dropped.
 struct KeyValueRestoration: Sendable {
     /// A restore that is running.
     struct Pending: Sendable {
         var id: UInt64
         /// The number of the next chunk.
         var next: UInt32 = 0
+        /// The log's time at which the restore is dropped, in nanoseconds.
+        var deadline: Int64
         var state = StoreState()
     }
 
@@ -21,11 +23,14 @@ struct KeyValueRestoration: Sendable {
         var after: UInt64
     }
 
+    /// The longest pause of a restore, in nanoseconds.
+    private static var timeout: Int64 { 600_000_000_000 }
+
     var pending: Pending?
     var ended: Ended?
 
-    mutating func begin(_ id: UInt64) -> KeyValueOutput {
-        if pending?.id != id { pending = Pending(id: id) }
+    mutating func begin(_ id: UInt64, at now: Int64) -> KeyValueOutput {
+        if pending?.id != id { pending = Pending(id: id, deadline: now.addingClamped(Self.timeout)) }
         return .restoring(next: pending?.next ?? 0)
     }
 
@@ -33,7 +38,7 @@ struct KeyValueRestoration: Sendable {
     /// - Returns: The number of the next expected chunk. Chunks that were already added, or that come too early, are
     ///   ignored.
     mutating func add(
-        _ items: [KeyValueItem], leases: [KeyValueLease], chunk: UInt32, of id: UInt64, sizeLimit: Int
+        _ items: [KeyValueItem], leases: [KeyValueLease], chunk: UInt32, of id: UInt64, sizeLimit: Int, at now: Int64
     ) throws(KeyValueError) -> KeyValueOutput {
         // A copy, so that a refused chunk changes nothing.
         guard var gathered = pending, gathered.id == id else { return .noRestoration }
@@ -51,8 +56,12 @@ struct KeyValueRestoration: Sendable {
             guard item.createRevision > 0, item.version > 0, item.modRevision <= KeySpace.highestRevision,
                 item.key.withUnsafeBytes({ gathered.state.load(header, key: $0, value: item.value) })
             else { throw .malformed("has an item that is repeated, has impossible revisions, or lacks its lease") }
+            // The puts of one transaction can take a lease above its limit.
+            let most = KeyValueLimits.leaseKeys + KeyValueLimits.nestedOperations
+            if let lease = item.lease, gathered.state.leases.keyCount(of: lease) > most { throw .leaseFull(lease) }
         }
         gathered.next &+= 1
+        gathered.deadline = now.addingClamped(Self.timeout)
         pending = gathered
         return .restoring(next: gathered.next)
     }
@@ -67,6 +76,11 @@ struct KeyValueRestoration: Sendable {
         }
         (pending, ended) = (nil, Ended(id: id, before: UInt64(before), after: keys))
         return (.restored(before: UInt64(before), after: keys), gathered.state)
+    }
+
+    /// Drops a restore whose sender has gone.
+    mutating func expire(at now: Int64) {
+        if let deadline = pending?.deadline, deadline <= now { pending = nil }
     }
 
     /// - Returns: Whether the restore was running.

@@ -5,21 +5,28 @@ struct TransactionPlan {
     private var decisions: ArraySlice<Bool> = []
     private var changesKeys = false
     private var returnsItems = false
-    /// The number of keys that comparisons and ranges may still visit.
-    private var visits = KeyValueLimits.visitedKeys
+    /// The number of keys that comparisons and ranges may visit, and the number that they have visited.
+    private let visitLimit: Int
+    private var visits = 0
+    /// The number of keys in the spans of the deletes.
+    private var deletions = 0
     /// The size of the items that may still be returned.
     var room = KeyValueLimits.resultBytes
 
     /// - Throws: The reason why the transaction is refused.
-    init(_ transaction: KeyValueTransaction, on state: StoreState, sizeLimit: Int) throws(KeyValueError) {
+    init(
+        _ transaction: KeyValueTransaction, on state: StoreState, sizeLimit: Int,
+        visitLimit: Int = KeyValueLimits.visitedKeys
+    ) throws(KeyValueError) {
         try transaction.checkForm()
+        self.visitLimit = visitLimit
         self.transaction = transaction
         try decide(transaction, on: state, sizeLimit: sizeLimit)
     }
 
     /// Runs the operations. Changes nothing if it throws.
     mutating func run(on state: inout StoreState) throws(KeyValueError) -> TransactionResult {
-        // Only the size of the result can still refuse it. A copy makes the next write dearer, so most need none.
+        // Only ranges and returned items can still refuse it. A copy makes the next write dearer, so most need none.
         let before = changesKeys && returnsItems ? state : nil
         do {
             return try run(transaction, on: &state)
@@ -34,7 +41,7 @@ struct TransactionPlan {
     ) throws(KeyValueError) {
         var succeeded = true
         for comparison in transaction.comparisons where succeeded {
-            if !comparison.span.isSingleKey { try visit(state.keys.count(comparison.span)) }
+            try visit(state.keys.work(of: comparison))
             succeeded = state.keys.holds(comparison)
         }
         decisions.append(succeeded)
@@ -42,25 +49,24 @@ struct TransactionPlan {
             switch operation {
             case .range(let range):
                 try state.keys.check(readable: range.revision)
-                if range.visitsAllKeys {
-                    try visit(state.keys.count(range.span, at: range.revision > 0 ? range.revision : .max))
-                }
                 returnsItems = true
             case .put(let put):
                 try state.check(put, sizeLimit: sizeLimit)
                 (changesKeys, returnsItems) = (true, returnsItems || put.returnsPrevious)
-            case .delete(let delete): (changesKeys, returnsItems) = (true, returnsItems || delete.returnsPrevious)
+            case .delete(let delete):
+                try state.check(delete, adding: &deletions)
+                (changesKeys, returnsItems) = (true, returnsItems || delete.returnsPrevious)
             case .transaction(let inner): try decide(inner, on: state, sizeLimit: sizeLimit)
             }
         }
     }
 
     private mutating func visit(_ count: Int) throws(KeyValueError) {
-        visits -= count
-        guard visits < 0 else { return }
+        visits += count
+        guard visits > visitLimit else { return }
         throw KeyValueError(
-            .tooManyOperations,
-            "the transaction compares, filters or sorts more than \(KeyValueLimits.visitedKeys) keys; narrow its spans")
+            .tooManyKeys,
+            "the transaction visits more than \(visitLimit) keys or changes; narrow its spans, or read them in a query")
     }
 
     private mutating func run(
@@ -71,6 +77,7 @@ struct TransactionPlan {
         for operation in succeeded ? transaction.success : transaction.failure {
             switch operation {
             case .range(let range):
+                try visit(state.keys.work(of: range, limit: visitLimit - visits))
                 let (result, size) = state.keys.range(range, cutAt: room)
                 guard !result.more || result.items.count == range.limit else { throw .resultTooLarge }
                 room -= size

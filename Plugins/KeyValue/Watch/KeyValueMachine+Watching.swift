@@ -7,12 +7,19 @@ extension KeyValueMachine {
     /// The number of changed keys above which it is cheaper to wake all watches.
     private static var maximumChangedKeys: Int { 10_000 }
 
-    /// Returns the next update of a watch. Any other query is answered now and after each command.
+    /// Returns the next update of a watch. Any other query is answered now and after each command, unless it is
+    /// slow: commands would wait for it.
     /// - Throws: `CommandRefused` with a ``KeyValueError``.
     public func stream(
         _ cursor: KeyValueQuery, after wakeUp: StreamWakeUp
     ) throws -> StreamPart<KeyValueQuery, KeyValueAnswer> {
         guard case .watch(var watch) = cursor else {
+            if wakeUp != .idle, isSlow(cursor) {
+                throw CommandRefused(
+                    KeyValueError(
+                        .tooManyKeys, "the query visits too many keys for a stream; read them once, and then watch them"
+                    ))
+            }
             return StreamPart(wakeUp == .idle ? nil : try answer(cursor), next: cursor)
         }
         let update: WatchUpdate?

@@ -215,7 +215,8 @@ private struct RunningRestore {
 
     private static func why(_ output: KeyValueOutput) -> String {
         output == .noRestoration
-            ? "another restore replaced this one" : "unexpected answer from the state machine"
+            ? "another restore replaced this one, or it paused for ten minutes"
+            : "unexpected answer from the state machine"
     }
 
     private func apply(_ command: KeyValueCommand) async throws(Failure) -> (KeyValueOutput, LogIndex?) {

@@ -80,9 +80,9 @@ struct CostlyRequestTests {
         }
     }
 
-    @Test("If much of the space for answers is used, queries run on another thread")
+    @Test("Queries run on another thread if they are slow, or if much of the space for answers is used")
     func answers() async throws {
-        try await withNode { _, service in
+        try await withNode { node, service in
             let query = try KeyValueQuery.range(RangeRequest(.all)).encoded()
             func thread(_ room: AnswerRoom) async -> pthread_t {
                 await withCheckedContinuation { continuation in
@@ -93,6 +93,9 @@ struct CostlyRequestTests {
             }
             let (driver, again, other) = await (thread(.plenty), thread(.plenty), thread(.little))
             #expect(driver == again && driver != other)
+            let puts = try (0..<300).map { try KeyValueCommand.put(key: Array("\($0)".utf8), value: []).encoded() }
+            _ = try await node.raft.propose(batch: puts)
+            #expect(await thread(.plenty) == other)
         }
     }
 

@@ -225,12 +225,16 @@ struct LockHolderTests {
         #expect(try #require(second.token) > highest)
     }
 
-    @Test("A holder whose key is in the backup keeps the lock through a restore")
+    @Test("A holder gives up after a restore, which may have brought back the key of its predecessor")
     func restoredHolder() async throws {
-        let holder = await scene.add()
-        scene.restore(scene.cluster.machine)
-        await scene.pass(.seconds(20))
-        #expect(holder.cancelledAt == nil)
+        let (first, second) = (await scene.add(), await scene.add())
+        let backup = scene.cluster.machine
+        await scene.release(first)
+        await scene.pass(.seconds(1))
+        #expect(second.token != nil && second.cancelledAt == nil)
+        scene.restore(backup)
+        await scene.pass(.seconds(3))
+        #expect(second.cancelledAt != nil)
     }
 
     @Test("A timeout ends the wait behind others, and removes the key", arguments: [0, 1700])

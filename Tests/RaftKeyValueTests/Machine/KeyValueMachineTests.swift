@@ -89,7 +89,7 @@ struct KeyValueMachineTests {
         let sorted = KeyValueOperation.range(RangeRequest(.all, limit: 1, sortTarget: .value))
         let inner = KeyValueOperation.transaction(KeyValueTransaction(then: Array(repeating: sorted, count: 110)))
         let outer = KeyValueTransaction(then: Array(repeating: inner, count: 8))
-        #expect(store.refusal(of: .transaction(outer)) == .tooManyOperations)
+        #expect(store.refusal(of: .transaction(outer)) == .tooManyKeys)
     }
 
     @Test("A query runs a transaction of ranges, and refuses one that could write")

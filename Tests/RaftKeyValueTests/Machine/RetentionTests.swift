@@ -84,4 +84,13 @@ struct RetentionTests {
         try store.wait(.seconds(1))
         #expect(!store.machine.status.isOverLimit && store.refusal(of: .put(key: [1], value: [])) == nil)
     }
+
+    @Test("The history that a store keeps at its limit does not keep it full")
+    func nearlyFull() throws {
+        var store = try DrivenMachine(KeyValueLimits(sizeBytes: 100_000, historyAge: .zero, historyBytes: 0))
+        try store.put(0, size: 98_000)
+        for _ in 1...200 { try store.put(1) }
+        let status = store.machine.status
+        #expect(status.bytes > 100_000 && status.historyBytes <= 100_000 / 16 && !status.isOverLimit)
+    }
 }

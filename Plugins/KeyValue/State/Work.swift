@@ -1,0 +1,67 @@
+// Estimates of the work of requests, in visited keys. They decide whether a command is refused, so they depend only on
+// the content of the store, and never on the shape of its tree.
+
+extension KeySpace {
+    /// The bytes of a value whose comparison counts as one visit.
+    private static var bytesPerVisit: Int { 256 }
+
+    /// Returns the work of a comparison.
+    func work(of comparison: KeyValueComparison) -> Int {
+        guard !comparison.span.isSingleKey else { return 1 }
+        guard case .value(let value) = comparison.target else { return count(comparison.span) }
+        return count(comparison.span) * (1 + value.count / Self.bytesPerVisit)
+    }
+
+    /// Returns the work of a range beyond that of its result. Stops to add when it is above `limit`.
+    func work(of range: RangeRequest, limit: Int) -> Int {
+        guard !range.span.isSingleKey else { return 1 }
+        let isPast = range.revision > 0 && range.revision < pendingRevision
+        guard isPast || range.visitsAllKeys else { return 1 }
+        // Each later change may have removed a key of the span, or lengthens the search for a version.
+        var work = count(range.span) + (isPast ? history.end - history.position(of: range.revision + 1) : 0)
+        guard range.sortTarget == .value, !range.countOnly, work <= limit else { return work }
+        scan(range.span, at: isPast ? range.revision : .max) { version in
+            work += (version.size - version.sizeOfKey) / Self.bytesPerVisit
+            return work <= limit
+        }
+        return work
+    }
+}
+
+extension KeyValueMachine {
+    /// The most work of a query that is not slow.
+    static var quickWork: Int { 256 }
+
+    /// Returns whether a query may visit more than a few hundred keys or leases.
+    public func isSlow(_ query: KeyValueQuery) -> Bool {
+        switch query {
+        case .range(let range): !range.span.isSingleKey && work(of: range) > Self.quickWork
+        case .transaction(let transaction): work(of: transaction) > Self.quickWork
+        case .lease(let id, let withKeys): withKeys && state.leases.keyCount(of: id) > Self.quickWork
+        case .leases: state.leases.count > Self.quickWork
+        case .status, .watch: false
+        }
+    }
+
+    /// Returns the work of a range with its result.
+    private func work(of range: RangeRequest) -> Int {
+        // The search for an old version of one key takes at most some hundred steps.
+        guard !range.span.isSingleKey else { return range.revision > 0 ? 16 : 1 }
+        let items = range.countOnly ? 0 : min(state.keys.count(range.span), range.limit > 0 ? range.limit : .max)
+        return items + state.keys.work(of: range, limit: Self.quickWork)
+    }
+
+    /// Returns the work of both branches of a transaction. Stops to add when it is slow.
+    private func work(of transaction: KeyValueTransaction) -> Int {
+        var sum = 0
+        for comparison in transaction.comparisons where sum <= Self.quickWork { sum += state.keys.work(of: comparison) }
+        for operation in transaction.success + transaction.failure where sum <= Self.quickWork {
+            switch operation {
+            case .range(let range): sum += work(of: range)
+            case .transaction(let inner): sum += work(of: inner)
+            case .put, .delete: break
+            }
+        }
+        return sum
+    }
+}

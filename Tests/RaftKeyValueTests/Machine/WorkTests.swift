@@ -1,0 +1,100 @@
+import RaftCore
+import RaftTesting
+import Testing
+
+@testable import RaftKeyValue
+
+@Suite("The work of one request to the key-value state machine")
+struct WorkTests {
+    private var store: DrivenMachine
+
+    init() throws {
+        store = try DrivenMachine()
+        for number in 0..<1000 { try store.put(number, size: number * 7 % 13) }
+    }
+
+    private func first(_ count: Int) -> KeySpan { .range(from: [0], to: DrivenMachine.key(count)) }
+
+    /// Returns a transaction that puts a key and then reads a range several times.
+    private func reading(_ range: RangeRequest, times: Int) -> KeyValueCommand {
+        let ranges = [KeyValueOperation](repeating: .range(range), count: times)
+        return .transaction(KeyValueTransaction(then: [.put(key: [255], value: [])] + ranges))
+    }
+
+    @Test("A query is slow if it visits many keys, whatever it returns; a stream refuses it")
+    func slow() throws {
+        let sorted = RangeRequest(.all, limit: 1, sortTarget: .modRevision)
+        let quick = [
+            RangeRequest(.key([0, 1]), revision: 5), RangeRequest(.all, limit: 10), RangeRequest(.all, countOnly: true),
+            RangeRequest(first(20), sortTarget: .value), RangeRequest(first(20), revision: 990),
+        ]
+        let slow = [sorted, RangeRequest(.all), RangeRequest(.all, revision: 5, countOnly: true)]
+        for range in quick + slow {
+            #expect(store.machine.isSlow(.range(range)) == slow.contains(range))
+            let nested = KeyValueTransaction(else: [.transaction(KeyValueTransaction(then: [.range(range)]))])
+            #expect(store.machine.isSlow(.transaction(nested)) == slow.contains(range))
+        }
+        let error = try #require(throws: CommandRefused.self) {
+            try store.machine.stream(.range(sorted), after: .unknown)
+        }
+        #expect(DrivenMachine.code(of: error) == .tooManyKeys)
+    }
+
+    @Test("A sort with a limit returns the same items as the whole sort", arguments: [false, true])
+    func topItems(isDescending: Bool) throws {
+        for target in [RangeRequest.SortTarget.value, .modRevision, .version] {
+            var request = RangeRequest(.all, sortTarget: target, isDescending: isDescending)
+            let all = try store.machine.range(request).items
+            for (skip, limit) in [(0, 1), (30, 70), (990, 10), (.max, .max)] {
+                (request.skip, request.limit) = (skip, limit)
+                let page = try store.machine.range(request)
+                #expect(page.items == Array(all.dropFirst(skip).prefix(limit)) && page.more == (skip < 990))
+            }
+        }
+    }
+
+    @Test("A command is charged for the past and for the bytes of values, and changes nothing if it is refused")
+    mutating func charges() throws {
+        let past = RangeRequest(.all, revision: 2, countOnly: true)
+        #expect(store.refusal(of: reading(past, times: 60)) == .tooManyKeys)
+        #expect(store.machine.revision == 1001)
+        let ranges = [KeyValueOperation](repeating: .range(past), count: 60)
+        _ = try store.machine.answer(.transaction(KeyValueTransaction(then: ranges)))
+        #expect(store.refusal(of: reading(past, times: 2)) == nil)
+        #expect(store.refusal(of: reading(RangeRequest(.all, countOnly: true), times: 120)) == nil)
+
+        for (size, code) in [(100, nil), (30_000, KeyValueError.Code.tooManyKeys)] {
+            let comparison = KeyValueComparison(.all, .equal, to: .value([UInt8](repeating: 7, count: size)))
+            #expect(store.refusal(of: .transaction(KeyValueTransaction(if: [comparison]))) == code)
+        }
+        for number in 0..<2 { try store.put(number, size: 1_000_000) }
+        for (target, code) in [(RangeRequest.SortTarget.version, nil), (.value, KeyValueError.Code.tooManyKeys)] {
+            let range = RangeRequest(first(2), sortTarget: target, keysOnly: true)
+            #expect(store.refusal(of: reading(range, times: 20)) == code)
+        }
+    }
+
+    @Test("A lease takes a limited number of keys, but those that it has can still change")
+    mutating func leaseKeys() throws {
+        try store.apply(.grant(1, timeToLive: .seconds(5)))
+        for number in 0..<KeyValueLimits.leaseKeys { try store.put(number, lease: 1) }
+        #expect(store.refusal(of: .put(key: [255], value: [], lease: 1)) == .tooManyKeys)
+        try store.put(0, lease: 1)
+        try store.put(1)
+        #expect(store.refusal(of: .put(key: [UInt8](repeating: 1, count: 1024), value: [], lease: 1)) == .tooManyKeys)
+        #expect(store.refusal(of: .put(key: [255], value: [], lease: 1)) == nil)
+    }
+
+    @Test("Too many keys for one command are deleted in parts")
+    mutating func parts() async throws {
+        let count = KeyValueLimits.deletedKeys + 1
+        for number in 1000...count { try store.put(number) }
+        #expect(store.refusal(of: .delete(DeleteRequest(first(count)))) == .tooManyKeys)
+        let halves = [first(count / 2), .from(DrivenMachine.key(count / 2))]
+        let transaction = KeyValueTransaction(then: halves.map { .delete(DeleteRequest($0)) })
+        #expect(store.refusal(of: .transaction(transaction)) == .tooManyKeys)
+        let cluster = TestCluster(store.machine)
+        #expect(try await KeyValueStore(cluster).deleteInParts(first(count)).deleted == count)
+        #expect(cluster.machine.items.map(\.key) == [DrivenMachine.key(count)])
+    }
+}
