@@ -32,7 +32,9 @@
             jobs.removeAll { $0.call.hasEnded }
             guard !jobs.isEmpty else { return }
             isBusy = true
-            guard let index = jobs.firstIndex(where: { $0.call.connection.hasRoom }) else {
+            guard
+                let index = jobs.firstIndex(where: { $0.call.connection.hasRoom && $0.call.connection.server.hasRoom })
+            else {
                 loop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [self] in becomeIdle() }
                 return
             }

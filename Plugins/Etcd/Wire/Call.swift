@@ -256,6 +256,8 @@
                 return fail(EtcdError.noLeader)
             }
             handler?.tick(at: now)
+            // Room that other calls have made is not always announced.
+            if hasRoom { handler?.resumeReplies() }
         }
 
         // MARK: For the connection

@@ -109,7 +109,14 @@
         // MARK: Memory
 
         /// Whether further replies should be made.
-        var hasRoom: Bool { unsentBytes < limits.unsentBytesOfConnection && server.hasRoom }
+        ///
+        /// A client that reads its replies has room beyond the limit of all connections, so that it need not wait for a
+        /// large reply to another one.
+        var hasRoom: Bool {
+            guard !server.hasRoom else { return unsentBytes < limits.unsentBytesOfConnection }
+            return unsentBytes < limits.unsentBytesOfCall
+                && server.unsentBytes < 2 * limits.unsentBytes + limits.replyBytes
+        }
 
         /// Whether even replies that cannot wait, those to commands, are too many.
         var isOverfull: Bool {
@@ -139,7 +146,7 @@
         func tick(at now: NIODeadline) {
             for call in calls.values { call.tick(at: now) }
             if unsentBytes == 0 { lastProgress = now }
-            // While all connections together are at their limit, everybody waits for the clients that do not read.
+            // While all connections together are at their limit, large replies wait for the clients that do not read.
             let isFull = unsentBytes >= (server.hasRoom ? limits.unsentBytesOfConnection : 1)
             if isFull, now - lastProgress >= (server.hasRoom ? limits.stall : .seconds(2)) { return close() }
             if let shutdownSince, now - shutdownSince >= .seconds(1) { closeWhenIdle() }
