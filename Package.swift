@@ -161,6 +161,7 @@ let development: [Target] = [
     tests("RaftTestingTests", ["RaftProof", "RaftCrashRecorder", "FileStorage", "TestHelpers"]),
     tests("RaftSimulationTests", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
+    tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(
         name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder", "TestHelpers"],

@@ -1,4 +1,5 @@
 import RaftCore
+import RaftMembership
 import Testing
 
 @testable import RaftKeyValue
@@ -36,6 +37,19 @@ struct KeyValueMachineTests {
             }
             #expect(pages == (isDescending && target != .version ? [[6, 5], [4, 3], [2]] : [[0, 1], [2, 3], [4]]))
         }
+    }
+
+    @Test("The addresses of gateways are bounded, survive a snapshot, and do not pass into a new cluster")
+    mutating func gateways() throws {
+        let gateways = [GatewayAddresses(node: 1, addresses: ["a", "b"]), GatewayAddresses(node: 2, addresses: ["c"])]
+        for gateway in gateways.reversed() { try store.apply(.publish(gateway)) }
+        let many = GatewayAddresses(node: 3, addresses: Array(repeating: "a", count: 17))
+        #expect(throws: KeyValueError.self) { try KeyValueCommand.publish(many).encoded() }
+        try store.reload()
+        var machine = store.machine
+        #expect(machine.gateways == gateways && machine.revision == 1)
+        machine.beginNewCluster(at: .zero)
+        #expect(machine.gateways.isEmpty)
     }
 
     @Test("The longest key and value are stored, and a page can begin after that key")

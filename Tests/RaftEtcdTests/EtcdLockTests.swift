@@ -1,0 +1,77 @@
+#if Etcd
+    import Foundation
+    import RaftCore
+    import RaftKeyValue
+    import RaftMembership
+    import RaftTesting
+    import SwiftProtobuf
+    import Testing
+
+    @testable import RaftEtcd
+
+    @Suite("Leases, locks and elections of etcd's API")
+    struct EtcdLockTests {
+        private func candidate(_ lease: Int64, _ value: String = "") -> PBCandidate {
+            .with { ($0.name, $0.lease, $0.value) = (data("name"), lease, data(value)) }
+        }
+
+        @Test("Keep-alives of all connections share one command, and are answered in order")
+        func keepAlives() throws {
+            try EmbeddedGateway.run { gateway, client in
+                try client.grant(7)
+                let streams = try [client, gateway.connect()].map { try $0.open("Lease/LeaseKeepAlive") }
+                let before = gateway.cluster.status().appliedIndex
+                for stream in streams {
+                    for id: Int64 in [7, 8, 7] { try stream.send(PBLease.with { $0.id = id }) }
+                }
+                for stream in streams { #expect(try stream.replies(as: PBLeaseReply.self).map(\.ttl) == [10, 0, 10]) }
+                #expect(gateway.cluster.status().appliedIndex.rawValue == before.rawValue + 1)
+            }
+        }
+
+        @Test("A lock passes on in order, and skips waiters that have left or lost their lease")
+        func lock() throws {
+            try EmbeddedGateway.run { gateway, client in
+                var calls: [ClientStream] = []
+                for lease: Int64 in [10, 11, 12, 0] {
+                    if lease != 0 { try client.grant(lease) }
+                    calls.append(try client.open("Lock/Lock", candidate(lease)))
+                    gateway.settle()
+                }
+                #expect(try calls[0].replies(as: PBLockReply.self).map(\.key) == [data("name/a")])
+                calls[1].cancel()
+                try client.call("Lease/LeaseRevoke", PBLease.with { $0.id = 12 })
+                #expect(calls[2].failure?.message == "mutex: session is expired")
+                #expect(gateway.cluster.machine.count == 2 && !calls[3].hasEnded)
+                try client.call("Lock/Unlock", PBUnlock.with { $0.key = data("name/a") })
+                #expect(try calls[3].replies(as: PBLockReply.self).count == 1)
+                #expect(gateway.cluster.machine.count == 1)
+            }
+        }
+
+        @Test("An observer sees each value of each leader, and a former leader cannot proclaim")
+        func election() throws {
+            try EmbeddedGateway.run { _, client in
+                #expect(throws: EtcdError(.unknown, "election: no leader")) {
+                    try client.call("Election/Leader", candidate(0))
+                }
+                let observer = try client.open("Election/Observe", candidate(0))
+                for lease: Int64 in [1, 2] { try client.grant(lease) }
+                let first = try client.call("Election/Campaign", candidate(1, "one"), as: PBCampaignReply.self).leader
+                let second = try client.open("Election/Campaign", candidate(2, "two"))
+                let proclaim = PBProclaim.with { ($0.leader, $0.value) = (first, data("new")) }
+                try client.call("Election/Proclaim", proclaim)
+                #expect(!second.hasEnded)
+                try client.call("Election/Resign", proclaim)
+                #expect(try second.replies(as: PBCampaignReply.self).map(\.leader.key) == [data("name/2")])
+                #expect(throws: EtcdError(.unknown, "election: not leader")) {
+                    try client.call("Election/Proclaim", proclaim)
+                }
+                #expect(
+                    try observer.replies(as: PBLeaderReply.self).map(\.kv.value) == ["one", "new", "two"].map(data))
+                #expect(
+                    try client.call("Election/Leader", candidate(0), as: PBLeaderReply.self).kv.value == data("two"))
+            }
+        }
+    }
+#endif

@@ -1,0 +1,44 @@
+import RaftKeyValue
+import TestHelpers
+import Testing
+
+@testable import RaftDaemon
+@testable import RaftEtcd
+
+@Suite("The settings of the gateway etcd")
+struct EtcdSettingsTests {
+    private func configuration(_ gateways: String) throws -> NodeConfiguration {
+        try NodeConfiguration(
+            yaml: """
+                cluster: test
+                node: { id: 1 }
+                storage: { module: memory }
+                members: ["1=unix:member.sock"]
+                \(gateways)
+                """, path: "/tmp/node.yaml", settings: [],
+            registry: ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }, .etcd]))
+    }
+
+    @Test("The section of the gateway is accepted with the trait, and says how to get it otherwise")
+    func section() throws {
+        let section = #"gateways: { etcd: { listen: ["tcp:127.0.0.1:2379"] } }"#
+        #expect(try configuration("").gateways.isEmpty)
+        #if Etcd
+            #expect(try configuration(section).gateways == ["etcd"])
+        #else
+            let error = #expect(throws: (any Error).self) { try configuration(section) }
+            #expect(error.map { "\($0)" }?.hasSuffix("build it with --traits default,Etcd") == true)
+        #endif
+    }
+
+    @Test("The README has the settings")
+    func readme() throws {
+        let keys = RaftModule.etcd.settings.dropFirst(ConfiguredGateway.keys.count).map { key in
+            var key = key
+            key.name = "gateways.etcd.\(key.name)"
+            return key
+        }
+        try GeneratedText(section: "etcd keys", of: "Plugins/Etcd/README.md")
+            .expect(ConfigurationTable(daemon: "raftd", keys, sections: []).markdown)
+    }
+}
