@@ -40,6 +40,18 @@ struct OutputsTests {
         await cluster.stopAll()
     }
 
+    @Test("A state machine that halts gives the outputs up to there, and then a gap")
+    func halt() async throws {
+        let cluster = MemoryCluster()
+        let leader = try await cluster.form([1])
+        var outputs = leader.outputs.makeAsyncIterator()
+        _ = try await leader.propose(batch: [10, -2])
+        guard case .output(1, _) = await outputs.next() else { throw CommandRefused("no output before the gap") }
+        #expect(await outputs.next() == .gap)
+        await #expect(throws: RaftError.self) { try await leader.read { $0.values } }
+        await cluster.stopAll()
+    }
+
     @Test("A reader that is too far behind gets one gap, and does not delay another one")
     func slowReader() async {
         let feed = OutputFeed<Int>()

@@ -4,8 +4,8 @@ public import RaftMembership
 public enum OutputEvent<Output: Sendable>: Sendable {
     /// The node has applied the command at this index, with this output. Reads see its effects.
     case output(Output, at: LogIndex)
-    /// Outputs are missing here, because the reader was too slow or the node has installed a snapshot. Read the state
-    /// again.
+    /// Outputs are missing here, because the reader was too slow, the node has installed a snapshot, or its state
+    /// machine has halted. Read the state again.
     case gap
 }
 

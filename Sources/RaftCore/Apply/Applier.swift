@@ -413,7 +413,6 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             let reason = "storage failed: entries from \(state.applied.next) on could not be read: \(error)"
             return report(.failure(NodeFailure(reason, as: .storageFailed)))
         }
-        if state.collectsOutputs { outputs.publish() }
         report(.input(.applied(through: state.applied)))
         halt(before: state.applied.next, failed.reason)
         if let proposal = failed.proposal {
@@ -425,6 +424,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     func halt(before index: LogIndex, _ reason: String) {
         state.condition = .halted
         report(.input(.machineHalted(RaftStatus.Halt(index: index, reason: reason))))
+        // Readers of outputs then read the state again, and learn of the halt from the error.
+        outputs.publishGap()
     }
 
     private func fail(_ waiters: WaiterQueue, _ error: RaftError) {
