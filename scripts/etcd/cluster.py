@@ -100,8 +100,11 @@ tracing: {{ sink: stderr }}
         return ["run", "--config", data.with_suffix(".yaml")]
 
     def start(self, node):
+        # A backtrace can take a minute, in which a crash looks like a node that hangs.
+        variables = {"SWIFT_BACKTRACE": "enable=no", **os.environ}
         with open(self.directory / f"{node}.log", "a") as log:
-            self.processes[node] = subprocess.Popen([self.program, *self.arguments(node)], stdout=log, stderr=log)
+            self.processes[node] = subprocess.Popen(
+                [self.program, *self.arguments(node)], stdout=log, stderr=log, env=variables)
 
     def kill(self, node):
         process = self.processes.pop(node)

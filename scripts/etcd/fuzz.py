@@ -217,9 +217,10 @@ def attack(kind, address, dice, end, tally):
                         pass
                 if now() > end:
                     return
-            connection.settimeout(0.05)
+            # Without this wait, large requests pile up. That only shows that a host has finite processor time.
+            connection.settimeout(0.05 if len(piece) < 50_000 else 3)
             while connection.recv(1 << 20) and now() < end:
-                pass
+                connection.settimeout(0.05)
 
 
 def serve_honestly(address, stop, failures):
