@@ -150,6 +150,16 @@ def check_http():
         assert connection.recv(1000).startswith(b"HTTP/1.1 200")
 
 
+def check_broken_http():
+    """A request that has failed, and whose body then proves to be broken, must not get two replies."""
+    chunked = b"POST /v3/nothing HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+    for request, beginnings in (chunked + b"no size\r\n", (b"", b"HTTP/1.1 4")), (b"not HTTP\r\n\r\n", (b"HTTP/1.1 4",)):
+        with socket.create_connection(split(cluster.addresses[follower]), 10) as connection:
+            connection.sendall(request)
+            assert connection.recv(1000)[:10] in beginnings
+        equal(fetch("GET", "/version")[0], 200)
+
+
 def check_maintenance():
     clients = [connect(url) for url in cluster.urls]
     revision = binary.call("Put", {"key": b"hash"})["header"]["revision"]

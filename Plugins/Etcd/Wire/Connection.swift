@@ -62,7 +62,7 @@
             } else {
                 let handler = HTTP1Transport(self)
                 transport = handler
-                try pipeline.configureHTTPServerPipeline()
+                try pipeline.configureHTTPServerPipeline(withErrorHandling: false)
                 try pipeline.addHandler(handler)
             }
         }

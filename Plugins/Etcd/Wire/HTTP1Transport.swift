@@ -62,7 +62,17 @@
             if hasPostponedRead { read(context: context) }
         }
 
-        func errorCaught(context: ChannelHandlerContext, error: any Error) { connection.close() }
+        func errorCaught(context: ChannelHandlerContext, error: any Error) {
+            // An open call may have a reply on its way, and a request must not get two.
+            if error is HTTPParserError, connection.calls.isEmpty {
+                let headers: HTTPHeaders = ["content-length": "0", "connection": "close"]
+                write(.head(HTTPResponseHead(version: .http1_1, status: .badRequest, headers: headers)))
+                write(.end(nil))
+                context.flush()
+            }
+            self.context = nil
+            connection.close()
+        }
 
         // MARK: Writing
 
