@@ -9,8 +9,11 @@ import RaftCore
 final class StreamLink {
     /// The number of checks in a row that may fail. An election must not move the streams.
     private static let patience = 3
-    /// The number of streams whose cursors are moved at each check, on average.
-    private static let progressPerCheck = 2000
+    /// The number of streams whose cursors are moved at each check, on average. Each costs the node as much as
+    /// two writes.
+    private static let progressPerCheck = 100
+    /// The number of checks after which the cursors are moved, however many streams there are.
+    private static let longestWithoutProgress = 60
 
     let connection: ClientConnection
     private let route: ClientRoute
@@ -71,7 +74,8 @@ final class StreamLink {
             silentChecks = 0
             confirmations += 1
             checksWithoutProgress += 1
-            guard checksWithoutProgress * Self.progressPerCheck >= streams.count else { return }
+            guard checksWithoutProgress >= min(streams.count / Self.progressPerCheck, Self.longestWithoutProgress)
+            else { return }
             checksWithoutProgress = 0
             connection.send(ClientRequest(.streamProgress(nil)))
         }

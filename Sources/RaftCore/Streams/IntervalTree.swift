@@ -18,6 +18,9 @@ struct IntervalTree: ~Copyable {
         @exclusivity(unchecked) var height = 1
         /// The highest end in this subtree; nil for no end.
         @exclusivity(unchecked) var reach: [UInt8]?
+        /// Whether an interval on the left ends above this one's start. Mostly none does, which saves a search the
+        /// cache misses of looking there.
+        @exclusivity(unchecked) var overlapsLeft = false
 
         init(_ interval: KeyInterval) {
             self.interval = interval
@@ -29,6 +32,7 @@ struct IntervalTree: ~Copyable {
         func update() -> Node {
             height = 1 + max(left?.height ?? 0, right?.height ?? 0)
             reach = interval.end
+            overlapsLeft = left.map { isBelow(interval.start, $0.reach) } ?? false
             if let left, isBelow(reach, left.reach) { reach = left.reach }
             if let right, isBelow(reach, right.reach) { reach = right.reach }
             return self
@@ -75,18 +79,26 @@ struct IntervalTree: ~Copyable {
     mutating func remove(_ interval: KeyInterval) { root = Self.removing(interval, from: root) }
 
     /// Appends the intervals that contain `key` to `found`.
-    func find(_ key: [UInt8], into found: inout [KeyInterval]) { Self.find(key, below: root, into: &found) }
-
-    private static func find(_ key: [UInt8], below top: Node?, into found: inout [KeyInterval]) {
-        var next = top
-        while let node = next, isBelow(key, node.reach) {
+    func find(_ key: [UInt8], into found: inout [KeyInterval]) {
+        var next = root
+        while let node = next {
             if isBelow(key, node.interval.start) {
                 next = node.left
             } else {
-                find(key, below: node.left, into: &found)
+                if node.overlapsLeft { Self.findEnds(above: key, below: node.left, into: &found) }
                 if isBelow(key, node.interval.end) { found.append(node.interval) }
                 next = node.right
             }
+        }
+    }
+
+    /// Appends the intervals of a subtree that end above `key`.
+    private static func findEnds(above key: [UInt8], below top: Node?, into found: inout [KeyInterval]) {
+        var next = top
+        while let node = next, isBelow(key, node.reach) {
+            findEnds(above: key, below: node.left, into: &found)
+            if isBelow(key, node.interval.end) { found.append(node.interval) }
+            next = node.right
         }
     }
 
