@@ -139,6 +139,21 @@
             }
         }
 
+        @Test(
+            "A request for another protocol is the last one of its connection",
+            arguments: [
+                "GET /version HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n",
+                "CONNECT host:80 HTTP/1.1\r\n\r\n",
+            ])
+        func upgrade(request: String) throws {
+            try EmbeddedGateway.run { gateway, _ in
+                let client = try gateway.connect(http2: false)
+                let reply = client.send(request)
+                #expect(reply.contains("connection: close"))
+                #expect(!client.socket.isActive)
+            }
+        }
+
         @Test("JSON takes other spellings and several requests in a body, and has errors and pages")
         func json() throws {
             try EmbeddedGateway.run { gateway, _ in

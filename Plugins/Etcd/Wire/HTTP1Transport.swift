@@ -37,6 +37,8 @@
                 (version, wantsBody) = (request.version, request.method != .HEAD)
                 // HTTP/1.0 has no chunks, so only the end of the connection can end a stream.
                 if !request.isKeepAlive || version != .http1_1 { isLastCall = true }
+                // After such a request NIO's decoder parses no more, and would gather all further bytes.
+                if request.method == .CONNECT || request.headers.contains(name: "upgrade") { isLastCall = true }
                 let call = connection.open((call?.id ?? 0) + 1, head)
                 self.call = call
                 if !call.hasEnded, request.headers.first(name: "expect")?.lowercased() == "100-continue" {
