@@ -7,7 +7,7 @@
     ///
     /// The keys are those of etcd's Go library, so its clients can compete with these calls.
     final class Candidacy: CallHandler, WatchReceiver {
-        private let request: PBCandidate
+        private var request: PBCandidate
         private let call: Call
         private let server: EtcdServer
         private let group: WatchGroup
@@ -31,6 +31,8 @@
             let put = try PutRequest(
                 checking: request.name + Data("/\(lease)".utf8), value: call.method == .lock ? Data() : request.value,
                 lease: lease.rawValue)
+            // The call may wait for any time, and no limit counts its request then.
+            request.value = Data()
             let isNew = KeyValueComparison(.key(put.key), .equal, to: .createRevision(0))
             let get = KeyValueOperation.get(key: put.key)
             // A candidate that campaigns again keeps its place, and may have a new value.

@@ -84,8 +84,12 @@
         }
 
         func take(_ events: [PBEvent], through: Revision, for: Watcher, from machine: KeyValueMachine) {
-            for event in events where leader == nil || event.kv.key == leader?.key {
-                report(at: event.kv.modRevision, of: machine)
+            // Each report visits all candidates, so one is made for a revision, however many events it has.
+            var reported: Revision = 0
+            for event in events where event.kv.modRevision > reported {
+                guard leader == nil || event.kv.key == leader?.key else { continue }
+                reported = event.kv.modRevision
+                report(at: reported, of: machine)
             }
         }
 
