@@ -75,6 +75,19 @@
             }
         }
 
+        @Test("A watch goes on after the node was overloaded")
+        func overload() throws {
+            try EmbeddedGateway.run { gateway, client in
+                let stream = try watch(client)
+                gateway.cluster.failure = RaftError(.overloaded, "test")
+                try stream.send(progress)
+                #expect(stream.failure == nil)
+                gateway.cluster.failure = nil
+                gateway.advance(by: .seconds(1))
+                #expect(try stream.replies().map(\.watchID) == [-1])
+            }
+        }
+
         @Test("A large revision is split only for a watch that allows fragments")
         func fragments() throws {
             try EmbeddedGateway.run(with: { $0.maximumRequestBytes = 120_000 }) { _, client in

@@ -87,6 +87,9 @@
             } then: { [self] result in
                 switch result {
                 case .success(let machine): serve(machine)
+                case .failure(let error) where EtcdError(error) == .tooManyRequests:
+                    // Clients do not resume a watch that ends with this error.
+                    node.loop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [self] in read() }
                 case .failure(let error): for group in groups.values { group.call.fail(error) }
                 }
                 isReading = false
