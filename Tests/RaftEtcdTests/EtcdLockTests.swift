@@ -49,6 +49,17 @@
             }
         }
 
+        @Test("Waiters and observers count as watches")
+        func watchLimit() throws {
+            try EmbeddedGateway.run(with: { $0.limits.watchBytes = 300 }) { gateway, client in
+                try client.call("Lock/Lock", candidate(0))
+                #expect(try client.open("Lock/Lock", candidate(0)).failure == .tooManyRequests)
+                #expect(gateway.cluster.machine.count == 1)
+                let failures = try (0..<2).map { _ in try client.open("Election/Observe", candidate(0)).failure }
+                #expect(failures == [nil, .tooManyRequests])
+            }
+        }
+
         @Test("An observer sees each value of each leader, and a former leader cannot proclaim")
         func election() throws {
             try EmbeddedGateway.run { _, client in

@@ -71,7 +71,7 @@
                 for key in [before.key, own.key] {
                     let watcher = Watcher(.key(key), from: machine.revision + 1, in: group)
                     watcher.omitsPuts = true
-                    group.add(watcher)
+                    try group.add(watcher)
                 }
             }
         }

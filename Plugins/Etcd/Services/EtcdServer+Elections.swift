@@ -69,7 +69,7 @@
 
         private func begin(at machine: KeyValueMachine) {
             report(at: machine.revision, of: machine)
-            group.add(Watcher(queue, from: machine.revision + 1, in: group))
+            do { try group.add(Watcher(queue, from: machine.revision + 1, in: group)) } catch { call.fail(error) }
         }
 
         private func report(at revision: Revision, of machine: KeyValueMachine) {

@@ -71,9 +71,14 @@
             let span = KeySpan(key: request.key.isEmpty ? [0] : request.key.array, rangeEnd: request.rangeEnd.array)
             let watcher = Watcher(
                 span, from: request.startRevision == 0 ? revision + 1 : request.startRevision, in: group)
+            (watcher.omitsPuts, watcher.omitsDeletes) = (
+                request.filters.contains(.noput), request.filters.contains(.nodelete)
+            )
+            (watcher.withPrevious, watcher.wantsProgress) = (request.prevKv, request.progressNotify)
+            watcher.allowsFragments = request.fragment
             var reply = reply(to: -1, at: revision)
             reply.created = true
-            if let reason = objection(to: watcher, id: request.watchID) {
+            if let reason = admit(watcher, id: request.watchID) {
                 (reply.canceled, reply.cancelReason) = (true, reason)
                 return call.send(reply)
             }
@@ -83,26 +88,18 @@
                 watcher.id = nextID
                 nextID += 1
             }
-            (watcher.omitsPuts, watcher.omitsDeletes) = (
-                request.filters.contains(.noput), request.filters.contains(.nodelete)
-            )
-            (watcher.withPrevious, watcher.wantsProgress) = (request.prevKv, request.progressNotify)
-            watcher.allowsFragments = request.fragment
             watchers[watcher.id] = watcher
-            group.add(watcher)
             reply.watchID = watcher.id
             call.send(reply)
         }
 
-        private func objection(to watcher: Watcher, id: Int64) -> String? {
+        /// Adds a watcher to the group, or returns the reason against it.
+        private func admit(_ watcher: Watcher, id: Int64) -> String? {
             if watcher.start < 0 { return EtcdError.compacted.message }
             if watcher.span.isEmpty { return "mvcc: watcher range is empty" }
             if id != 0, watchers[id] != nil { return "mvcc: duplicate watch ID provided on the WatchStream" }
-            let limits = server.options.limits
-            let fits =
-                group.bytes + watcher.bytes <= limits.watchBytesOfCall
-                && server.watches.bytes + watcher.bytes <= limits.watchBytes
-            return fits ? nil : EtcdError.tooManyRequests.message
+            do { try group.add(watcher) } catch { return error.message }
+            return nil
         }
 
         private func cancel(_ id: Int64, at revision: Revision, compacted: Revision = 0) {

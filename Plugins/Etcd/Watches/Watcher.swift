@@ -85,8 +85,11 @@
         /// Goes on after the call had no room.
         func resume() { if isBehind { askForState() } }
 
-        func add(_ watcher: Watcher) {
+        func add(_ watcher: Watcher) throws(EtcdError) {
             guard receiver != nil else { return }
+            let limits = call.connection.server.options.limits
+            guard bytes + watcher.bytes <= limits.watchBytesOfCall, hub.bytes + watcher.bytes <= limits.watchBytes
+            else { throw .tooManyRequests }
             watchers[ObjectIdentifier(watcher)] = watcher
             bytes += watcher.bytes
             hub.insert(watcher)
