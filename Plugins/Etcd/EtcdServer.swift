@@ -29,7 +29,7 @@
             self.loop = loop
             self.node = LoopNode(node, on: loop)
             batches = Batches(self.node, options.limits)
-            worker = Worker(on: loop)
+            worker = Worker(on: loop, options.limits)
             watches = WatchHub(self.node)
             self.node.followLeadership { [batches] in batches.repeatNow() }
         }

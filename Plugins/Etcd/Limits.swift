@@ -10,6 +10,7 @@
         var receivedBytesOfConnection = 128 << 20
         var receivedBytes = 256 << 20
         /// The number and the size of requests that wait for the node. They count also after their client has left.
+        /// Those that wait for the worker may have the same size again.
         var pendingRequests = 1 << 16
         var pendingBytes = 256 << 20
         /// The size of unsent replies above which no further ones are made.

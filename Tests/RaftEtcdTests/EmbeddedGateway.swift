@@ -18,8 +18,13 @@
         let loop = EmbeddedEventLoop()
         let server: EtcdServer
         private var clients: [Client] = []
+        /// The work that the worker has begun, until ``work()`` does it.
+        private var offloaded: [() -> Void] = []
 
-        private init(_ options: EtcdGateway.Options) { server = EtcdServer(cluster, options, on: loop) }
+        private init(_ options: EtcdGateway.Options) {
+            server = EtcdServer(cluster, options, on: loop)
+            server.worker.offload = { [unowned self] in offloaded.append($0) }
+        }
 
         /// Runs a test, and then checks that the clients which have left hold no memory.
         static func run(
@@ -31,6 +36,7 @@
             let gateway = EmbeddedGateway(options)
             defer {
                 for client in gateway.clients { client.disconnect() }
+                gateway.work()
                 gateway.server.stop()
                 gateway.advance(by: .seconds(10))
                 let server = gateway.server
@@ -49,6 +55,15 @@
         /// Runs the event loop and carries bytes until nothing moves.
         func settle() {
             repeat { loop.run() } while clients.map({ $0.carryBytes() }).contains(true)
+        }
+
+        /// Does all jobs of the worker.
+        func work() {
+            settle()
+            while let job = offloaded.popLast() {
+                job()
+                settle()
+            }
         }
 
         func advance(by time: TimeAmount) {

@@ -102,6 +102,21 @@
             }
         }
 
+        @Test("Requests that wait for the worker are bounded")
+        func pendingWork() throws {
+            try EmbeddedGateway.run(with: { $0.limits.pendingBytes = 1500 }) { gateway, client in
+                var range = PBRange()
+                (range.key, range.rangeEnd) = (Data(repeating: 1, count: 1000), data("z"))
+                let read = PBTxn.with { $0.success = [.with { $0.requestRange = range }] }
+                let streams = try (0..<3).map { _ in
+                    defer { gateway.settle() }
+                    return try client.open("KV/Txn", read)
+                }
+                gateway.work()
+                #expect(streams.map(\.failure) == [nil, nil, .tooManyRequests] && streams[1].hasEnded)
+            }
+        }
+
         @Test("A client that does not read gets no further replies, and then loses its connection")
         func slowReader() throws {
             try EmbeddedGateway.run(with: { $0.limits.unsentBytesOfConnection = 300_000 }) { gateway, client in

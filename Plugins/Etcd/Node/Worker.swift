@@ -6,24 +6,55 @@
     /// Makes large replies on another thread, so that they delay no other call. One at a time, which bounds their
     /// memory.
     final class Worker {
-        private typealias Job = (call: Call, work: @Sendable () throws -> ByteBuffer)
+        private typealias Job = (call: Call, start: () -> Void)
 
         /// The number of jobs that may wait. Each keeps a copy of the state machine.
         private static var maximumJobs: Int { 4096 }
 
+        /// Runs work on the other thread. Tests replace it.
+        var offload: (@escaping @Sendable () -> Void) -> Void
+
         private let loop: any EventLoop
-        private let queue = DispatchQueue(label: "etcd-worker")
+        private let limits: Limits
         private var jobs: [Job] = []
         private var isBusy = false
 
-        init(on loop: any EventLoop) { self.loop = loop }
+        init(on loop: any EventLoop, _ limits: Limits) {
+            let queue = DispatchQueue(label: "etcd-worker")
+            offload = { queue.async(execute: $0) }
+            self.loop = loop
+            self.limits = limits
+        }
 
         /// Ends a call with the result of `work`.
         func finish(_ call: Call, with work: @escaping @Sendable () throws -> some Message) {
-            guard jobs.count < Self.maximumJobs else { return call.fail(EtcdError.tooManyRequests) }
+            run(for: call) { [format = call.format] in
+                try format.encode(try work())
+            } then: { (reply: ByteBuffer) in
+                call.send(encoded: reply)
+                call.finish()
+            }
+        }
+
+        /// Passes the result of `work` on, unless the call has ended. Errors end the call.
+        func run<Value: Sendable>(
+            for call: Call, _ work: @escaping @Sendable () throws -> Value, then: @escaping (Value) throws -> Void
+        ) {
+            let bytes = jobs.reduce(call.requestBytes) { $0 + $1.call.requestBytes }
+            guard jobs.count < Self.maximumJobs, bytes <= limits.pendingBytes else {
+                return call.fail(EtcdError.tooManyRequests)
+            }
             // The default timeout is meant for a cluster that does not answer.
             call.expiry = nil
-            jobs.append((call, { [format = call.format] in try format.encode(try work()) }))
+            let start = { [self] in
+                let promise = loop.makePromise(of: Value.self)
+                offload { promise.completeWith(Result(catching: work)) }
+                promise.futureResult.assumeIsolated().whenComplete { [self] result in
+                    do { if !call.hasEnded { try then(try result.get()) } } catch { call.fail(error) }
+                    becomeIdle()
+                }
+            }
+            jobs.append((call, start))
             startNext()
         }
 
@@ -38,14 +69,7 @@
                 loop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [self] in becomeIdle() }
                 return
             }
-            let (call, work) = jobs.remove(at: index)
-            let promise = loop.makePromise(of: ByteBuffer.self)
-            queue.async { promise.completeWith(Result(catching: work)) }
-            promise.futureResult.assumeIsolated().whenComplete { [self] result in
-                do { call.send(encoded: try result.get()) } catch { call.fail(error) }
-                call.finish()
-                becomeIdle()
-            }
+            jobs.remove(at: index).start()
         }
 
         private func becomeIdle() {
