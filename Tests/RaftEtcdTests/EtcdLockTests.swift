@@ -60,6 +60,29 @@
             }
         }
 
+        @Test("The worker searches a long queue, and an observer misses no leader meanwhile")
+        func longQueue() throws {
+            try EmbeddedGateway.run { gateway, client in
+                try client.put("name/leader", "one")
+                for part in 0...EtcdServer.smallRead.keys / 100 {
+                    var puts = PBTxn()
+                    puts.success = (0..<100).map { key in .with { $0.requestPut = PBPut("name/x\(part)-\(key)") } }
+                    try client.call("KV/Txn", puts)
+                }
+                let calls = try ["Election/Leader", "Election/Observe", "Lock/Lock"].map {
+                    try client.open($0, candidate(0))
+                }
+                #expect(try calls[0].replies(as: PBLeaderReply.self).isEmpty && gateway.server.watches.bytes == 0)
+                for value in ["two", "three"] { try client.put("name/leader", value) }
+                let others = PBDelete.with { ($0.key, $0.rangeEnd) = (data("name/l"), data("name/y")) }
+                try client.call("KV/DeleteRange", others)
+                gateway.work()
+                let values = try calls[...1].map { try $0.replies(as: PBLeaderReply.self).map(\.kv.value) }
+                #expect(values == [[data("one")], ["one", "two", "three", ""].map(data)])
+                #expect(try calls[2].replies(as: PBLockReply.self).count == 1)
+            }
+        }
+
         @Test("An observer sees each value of each leader, and a former leader cannot proclaim")
         func election() throws {
             try EmbeddedGateway.run { _, client in

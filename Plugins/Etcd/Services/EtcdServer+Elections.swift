@@ -28,19 +28,33 @@
 
         func findLeader(_ request: PBCandidate, for call: Call) {
             batches.read(linearizable: true, for: call) { [self] machine in
-                guard let leader = try machine.oldestItem(in: request.queue) else {
-                    throw EtcdError(.unknown, "election: no leader")
+                try findFirst(.oldest(in: request.queue), in: machine, for: call) { [self] item in
+                    guard let item else { throw EtcdError(.unknown, "election: no leader") }
+                    let header = node.header.at(machine.revision)
+                    call.finish(with: PBLeaderReply.with { ($0.header, $0.kv) = (header, PBItem(item)) })
                 }
-                call.finish(
-                    with: PBLeaderReply.with { ($0.header, $0.kv) = (node.header.at(machine.revision), leader) })
             }
+        }
+
+        /// Passes the first item of a range on: at once if it visits few keys, and otherwise from the worker.
+        /// - Returns: Whether that has happened at once.
+        @discardableResult
+        func findFirst(
+            _ request: RangeRequest, in machine: KeyValueMachine, for call: Call,
+            then: @escaping (KeyValueItem?) throws -> Void
+        ) throws -> Bool {
+            guard try request.visitsFewKeys(of: machine) else {
+                worker.run(for: call, { try machine.range(request).items.first }, then: then)
+                return false
+            }
+            try then(try machine.range(request).items.first)
+            return true
         }
     }
 
-    extension KeyValueMachine {
-        fileprivate func oldestItem(in span: KeySpan, at revision: Revision = 0) throws -> PBItem? {
-            try range(RangeRequest(span, revision: revision, limit: 1, sortTarget: .createRevision)).items.first.map(
-                PBItem.init)
+    extension RangeRequest {
+        fileprivate static func oldest(in span: KeySpan, at revision: Revision = 0) -> Self {
+            RangeRequest(span, revision: revision, limit: 1, sortTarget: .createRevision)
         }
     }
 
@@ -63,37 +77,41 @@
             call.handler = self
             server.batches.read(linearizable: true, for: call) { [self] machine in
                 group.open(for: self)
-                begin(at: machine)
+                report(at: machine.revision, of: machine)
             }
         }
 
-        private func begin(at machine: KeyValueMachine) {
-            report(at: machine.revision, of: machine)
-            do { try group.add(Watcher(queue, from: machine.revision + 1, in: group)) } catch { call.fail(error) }
-        }
-
+        /// Sends the leader of a revision. While the worker searches, there is no watcher, so reports stay in order.
         private func report(at revision: Revision, of machine: KeyValueMachine) {
             do {
-                guard let item = try machine.oldestItem(in: queue, at: revision) else { return leader = nil }
-                if let leader, leader == (item.key, item.modRevision) { return }
-                leader = (item.key, item.modRevision)
-                call.send(PBLeaderReply.with { ($0.header, $0.kv) = (server.node.header.at(revision), item) })
+                let isDone = try server.findFirst(.oldest(in: queue, at: revision), in: machine, for: call) { [self] in
+                    if group.isEmpty { try group.add(Watcher(queue, from: revision + 1, in: group)) }
+                    send($0.map(PBItem.init), at: revision)
+                }
+                if !isDone { group.removeAll() }
             } catch {
                 call.fail(error)
             }
         }
 
+        private func send(_ item: PBItem?, at revision: Revision) {
+            guard let item else { return leader = nil }
+            if let leader, leader == (item.key, item.modRevision) { return }
+            leader = (item.key, item.modRevision)
+            call.send(PBLeaderReply.with { ($0.header, $0.kv) = (server.node.header.at(revision), item) })
+        }
+
         func take(_ events: [PBEvent], through: Revision, for: Watcher, from machine: KeyValueMachine) {
             // Each report visits all candidates, so one is made for a revision, however many events it has.
             var reported: Revision = 0
-            for event in events where event.kv.modRevision > reported {
+            for event in events where event.kv.modRevision > reported && !group.isEmpty {
                 guard leader == nil || event.kv.key == leader?.key else { continue }
                 reported = event.kv.modRevision
                 report(at: reported, of: machine)
             }
         }
 
-        func lost(_ watcher: Watcher, in machine: KeyValueMachine) { begin(at: machine) }
+        func lost(_ watcher: Watcher, in machine: KeyValueMachine) { report(at: machine.revision, of: machine) }
         func take(_ machine: KeyValueMachine) {}
         func resumeReplies() { group.resume() }
         func callEnded() { group.close() }

@@ -110,7 +110,7 @@
         fileprivate func isComplete(_ result: RangeResult) -> Bool { !result.more || result.items.count == limit }
 
         /// Returns whether the work for a small page is small too. Filters and sorting visit all keys of the span.
-        fileprivate func visitsFewKeys(of machine: KeyValueMachine) throws -> Bool {
+        func visitsFewKeys(of machine: KeyValueMachine) throws -> Bool {
             let isFiltered = minModRevision | maxModRevision | minCreateRevision | maxCreateRevision != 0
             guard !span.isSingleKey, !countOnly, isFiltered || sortTarget != .key else { return true }
             return try machine.range(RangeRequest(span, revision: revision, countOnly: true)).count

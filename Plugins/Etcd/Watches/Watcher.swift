@@ -67,6 +67,7 @@
 
         init(of call: Call, in hub: WatchHub) { (self.call, self.hub) = (call, hub) }
 
+        var isEmpty: Bool { watchers.isEmpty }
         var isBehind: Bool { behindCount > 0 }
 
         func open(for receiver: any WatchReceiver) {
