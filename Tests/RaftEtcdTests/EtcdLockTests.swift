@@ -1,5 +1,6 @@
 #if Etcd
     import Foundation
+    import NIOCore
     import RaftCore
     import RaftKeyValue
     import RaftMembership
@@ -80,6 +81,21 @@
                 let values = try calls[...1].map { try $0.replies(as: PBLeaderReply.self).map(\.kv.value) }
                 #expect(values == [[data("one")], ["one", "two", "three", ""].map(data)])
                 #expect(try calls[2].replies(as: PBLockReply.self).count == 1)
+            }
+        }
+
+        @Test("A candidate finds its key after an unknown outcome, and deletes it when it leaves")
+        func unknownOutcome() throws {
+            try EmbeddedGateway.run { gateway, client in
+                try client.call("Lock/Lock", candidate(0))
+                try client.grant(1)
+                gateway.cluster.failure = RaftError(.unknown, "test")
+                let waiter = try client.open("Lock/Lock", candidate(1))
+                #expect(waiter.failure == nil && gateway.cluster.machine.count == 2)
+                gateway.cluster.failure = nil
+                gateway.advance(by: .seconds(1))
+                waiter.cancel()
+                #expect(gateway.cluster.machine.count == 1)
             }
         }
 

@@ -1,5 +1,6 @@
 #if Etcd
     import FoundationEssentials
+    import NIOCore
     import RaftKeyValue
     import SwiftProtobuf
 
@@ -97,9 +98,22 @@
             server.batches.propose(.transaction(.init(if: [isSame], then: [.delete(key: own.key)])), for: nil) { _ in }
         }
 
-        private func propose(_ command: KeyValueCommand, then: @escaping (KeyValueOutput) throws -> Void) {
-            server.batches.propose(command, for: call) { [call] result in
-                do { try then(try result.get()) } catch { call.fail(error) }
+        /// Proposes a command that may be applied twice, and repeats it once if its outcome is unknown.
+        ///
+        /// So the call learns of a key that it has made. Deleting it unseen could end a lock that the client holds.
+        private func propose(
+            _ command: KeyValueCommand, isRepeat: Bool = false, then: @escaping (KeyValueOutput) throws -> Void
+        ) {
+            server.batches.propose(command, for: call) { [self] result in
+                switch result {
+                case .success(let output): do { try then(output) } catch { call.fail(error) }
+                case .failure(let error) where error == .timedOut && !isRepeat:
+                    server.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) { [self] in
+                        if !call.hasEnded { propose(command, isRepeat: true, then: then) }
+                    }
+                // The first attempt may have had its effect, unless the lease is gone.
+                case .failure(let error): call.fail(isRepeat && error.code != .notFound ? EtcdError.timedOut : error)
+                }
             }
         }
 
