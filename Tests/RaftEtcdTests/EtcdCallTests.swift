@@ -61,6 +61,19 @@
             }
         }
 
+        @Test("A request for a watch is refused at its limit, before it is complete")
+        func watchSize() throws {
+            try EmbeddedGateway.run { gateway, client in
+                let stream = try client.open("Watch/Watch")
+                stream.send(bytes: ByteBuffer(bytes: [0, 0, 1, 0x80, 1]))
+                #expect(stream.failure == .tooLarge)
+                let json = try gateway.connect(http2: false)
+                let head = "POST /v3/watch HTTP/1.1\r\nContent-Length: 200000\r\n\r\n"
+                #expect(json.send(head + " {" + String(repeating: " ", count: (96 << 10) - 2)).isEmpty)
+                #expect(json.send(" ").contains(EtcdError.tooLarge.message))
+            }
+        }
+
         @Test("Deep and wide requests are refused before they are decoded")
         func shape() throws {
             var deep = PBTxn()

@@ -29,10 +29,10 @@
         // MARK: Requests
 
         var takesRequests: Bool { requestBytes < 64 << 10 }
+        /// Each filter takes more memory when it is decoded. No valid request is as long as this.
+        var longestRequest: Int { 3 * KeyValueLimits.keyBytes }
 
         func receive(_ bytes: [UInt8]) throws {
-            // Each filter takes more memory when it is decoded. No valid request is as long as this.
-            guard bytes.count <= 3 * KeyValueLimits.keyBytes else { throw EtcdError.tooLarge }
             requests.append((try call.decode(bytes), server.watches.readNumber, 256 + bytes.count))
             requestBytes += 256 + bytes.count
             group.askForState()

@@ -7,6 +7,8 @@
     protocol CallHandler: AnyObject {
         /// Whether the next request of a stream may come now. Call ``Call/resume()`` when this becomes true.
         var takesRequests: Bool { get }
+        /// The size of the longest request of a stream in any format, if it is less than the gateway's.
+        var longestRequest: Int { get }
         func receive(_ request: [UInt8]) throws
         /// Tells that the stream has no more requests.
         func requestsEnded()
@@ -20,6 +22,7 @@
 
     extension CallHandler {
         var takesRequests: Bool { true }
+        var longestRequest: Int { .max }
         func receive(_ request: [UInt8]) {}
         func requestsEnded() {}
         func resumeReplies() {}
@@ -147,9 +150,11 @@
 
         private func takeStream(atMost limit: Int) throws {
             while let handler, handler.takesRequests {
-                guard
-                    let request = format == .grpc ? try received.takeMessage(atMost: limit) : try received.takeObject()
-                else {
+                let request =
+                    format == .grpc
+                    ? try received.takeMessage(atMost: min(limit, handler.longestRequest))
+                    : try received.takeObject(atMost: min(2 * limit, handler.longestRequest))
+                guard let request else {
                     if received.count > 0, incompleteSince == nil { incompleteSince = server.loop.now }
                     guard hasAllInput else { return }
                     guard received.count == 0 else {

@@ -30,25 +30,37 @@
         }
 
         /// Returns the next JSON object, if it is complete.
-        mutating func takeObject() throws(EtcdError) -> [UInt8]? {
-            while let byte = bytes?.getInteger(at: (bytes?.readerIndex ?? 0) + searched, as: UInt8.self) {
+        mutating func takeObject(atMost limit: Int) throws(EtcdError) -> [UInt8]? {
+            if searched == 0 {
+                let blanks = bytes?.withUnsafeReadableBytes { $0.firstIndex { $0 > 32 } ?? $0.count } ?? 0
+                bytes?.moveReaderIndex(forwardBy: blanks)
+            }
+            guard let buffer = bytes, let first = buffer.readableBytesView.first else { return nil }
+            guard first == UInt8(ascii: "{") else {
+                throw EtcdError(.invalidArgument, "a request is not a JSON object")
+            }
+            buffer.withUnsafeReadableBytes { search($0.prefix(limit)) }
+            if depth == 0 { return take(searched) }
+            guard searched < limit else { throw .tooLarge }
+            return nil
+        }
+
+        /// Goes on to the end of the object, or of the bytes.
+        private mutating func search(_ bytes: Slice<UnsafeRawBufferPointer>) {
+            for byte in bytes.dropFirst(searched) {
                 searched += 1
                 if isInText {
                     isInText = isEscaped || byte != UInt8(ascii: "\"")
                     isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
                 } else if byte == UInt8(ascii: "{") {
                     depth += 1
-                } else if depth == 0 {
-                    guard byte <= 32 else { throw EtcdError(.invalidArgument, "a request is not a JSON object") }
-                    _ = take(1)
                 } else if byte == UInt8(ascii: "}") {
                     depth -= 1
-                    if depth == 0 { return take(searched) }
+                    if depth == 0 { return }
                 } else {
                     isInText = byte == UInt8(ascii: "\"")
                 }
             }
-            return nil
         }
 
         mutating func take(_ length: Int) -> [UInt8] {
