@@ -18,13 +18,6 @@ extension EventKind {
             "Proposals ended with an unknown outcome, because this node did not learn whether they were committed.")
     }
 
-    @inlinable public static var timerStuck: EventKind {
-        EventKind(
-            "raft.timer.stuck", id: "121eb247175541cfac8dafc2dbbdb940", level: .warning, fields: "count reason",
-            "The commands of the state machine's timer do not change its deadline. The leader slows it down."
-        )
-    }
-
     @inlinable public static var logDamaged: EventKind {
         EventKind(
             "raft.log.damaged", id: "b72baa958cdb4abc80133a5e5aa08df1", level: .error, fields: "index",

@@ -55,4 +55,11 @@ extension EventKind {
             "raft.machine.crashed", id: "c2b1459160a64771826de51a2e2bd1c8", level: .warning, fields: "index count",
             "The process crashed while it applied this entry. After 3 such crashes, the state machine halts.")
     }
+
+    @inlinable public static var timerStuck: EventKind {
+        EventKind(
+            "raft.timer.stuck", id: "121eb247175541cfac8dafc2dbbdb940", level: .warning, fields: "count reason",
+            "The commands of the state machine's timer do not change its deadline. The leader slows it down."
+        )
+    }
 }
