@@ -37,6 +37,8 @@
             .forwardFromAnywhere, .tellForwarderLater,
             // Needs a leader that has heard from an earlier leader than that of its last entry, whose time was ahead.
             .continueOtherTerm,
+            // Needs a leader that appends between a jump of its clock and its next check of the quorum.
+            .countPause,
             // Not a safety rule: it limits work.
             .timerWithoutBrake,
         ]
