@@ -95,6 +95,8 @@ struct CopyingThreadTests {
 
     @Test("An error or a full disk at a call of either thread loses nothing (D2, D4)", arguments: [false, true])
     func failures(isFull: Bool) throws {
+        // A call of the copying thread may fail only after the last commit, so not every run has a refused one.
+        var refusedRuns = 0
         for call in stride(from: 0, to: 16, by: isProving ? 1 : 3) {
             let place = try TemporaryDirectory()
             let storage = try place.open(Self.options())
@@ -107,7 +109,9 @@ struct CopyingThreadTests {
             storage.close()
             recording.stop()
             let last = try lastCommit(in: DirectoryImage(of: place.data, skipping: ["LOCK"])) ?? -1
-            #expect(acknowledged < 24 && last >= acknowledged, "call \(call)")
+            #expect(last >= acknowledged, "call \(call)")
+            if acknowledged < 24 { refusedRuns += 1 }
         }
+        #expect(refusedRuns >= 3)
     }
 }
