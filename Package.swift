@@ -137,7 +137,7 @@ let development: [Target] = [
         "TCPTransportExample", ["RaftCore", "RaftTransportUnix", nioCore, nioPosix], in: "Examples/TCPTransport"),
 
     // Tests. They also import what their dependencies import.
-    module("TestHelpers", [nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
+    module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
     example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
     example(
         "HTTPService",
@@ -147,7 +147,7 @@ let development: [Target] = [
     tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
     tests("RaftCoreTests", ["RaftCore", "RaftMemory", "RaftTracingSpans", "TestHelpers"]),
     tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
-    tests("RaftMemoryTests", ["RaftMemory", "RaftTracingSpans"]),
+    tests("RaftMemoryTests", ["RaftMemory", "RaftTracingSpans", "TestHelpers"]),
     tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
     tests(
         "RaftTransportUnixTests", ["RaftTransportUnix", "TCPTransportExample", "RaftProof", "TestHelpers"],

@@ -271,6 +271,7 @@ struct MemoryEnvironment: RuntimeEnvironment {
         case .storage: ThreadQueue(name: "raft-storage")
         case .mark: ThreadQueue(name: "raft-mark")
         case .machine: ThreadQueue(name: "raft-machine")
+        case .read: ThreadQueue(name: "raft-read")
         case .snapshot: ThreadQueue(name: "raft-snapshot")
         }
     }

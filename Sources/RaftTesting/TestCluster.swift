@@ -6,7 +6,7 @@ import Synchronization
 ///
 /// It applies every command at once, like a healthy cluster. Set ``failure`` to see how a service handles errors.
 /// Its time stands still until you call ``advance(by:)``. A
-/// durable state machine continues where its database is, and `makeDurable` is called after each batch of commands.
+/// stored state machine is opened, continues where its database is, and commits after each batch of commands.
 ///
 /// ```swift
 /// let counter = TestCluster(Counter())
@@ -26,8 +26,8 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         var applied: LogIndex = 0
         var failure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
         var calls: [Call] = []
-        /// Whether the state machine keeps its state on disk.
-        var isDurable = false
+        /// The state on disk; nil for a state machine in memory.
+        var store: StateStore?
         var time = Duration.zero
         var leadership = RaftLeadership(term: 1, leader: LeaderHint(id: 1), role: .leader)
         var leadershipReaders: [AsyncStream<RaftLeadership>.Continuation] = []
@@ -38,8 +38,8 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         init(machine: Machine) {
             self.machine = machine
             do {
-                guard let stored = try (machine as? any DurableStateMachine)?.recoverDurableState() else { return }
-                (isDurable, applied) = (true, stored.applied)
+                store = try machine.stored.map(StateStore.init(opening:))
+                applied = store?.committed.last.index ?? applied
             } catch {
                 failure = RaftError(.stopped, "the state machine could not read its state: \(error)")
             }
@@ -50,11 +50,13 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
             let before = applied
             let results = commands.map { apply($0) }
             defer { outputs.publish() }
-            guard isDurable, applied > before else { return results }
+            guard let store, applied > before else { return results }
             do {
                 // A real node refuses the database of this cluster.
-                try machine.makeDurableIfPossible(
-                    DurableState(applied: applied, cluster: ClusterID(high: 0, low: 1), version: Machine.version))
+                var state = FrameworkState()
+                (state.last, state.cluster) = (LogID(term: 1, index: applied), ClusterID(high: 0, low: 1))
+                state.version = Machine.version
+                try store.commit(&state)
                 return results
             } catch {
                 let reason = "the state machine could not write its state at entry \(applied): \(error)"
@@ -159,6 +161,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     deinit {
         state.withLock { state in
             state.outputs.finish()
+            state.store?.close()
             for reader in state.leadershipReaders { reader.finish() }
         }
     }
@@ -210,9 +213,9 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func logTime() -> Duration { state.withLock { $0.time } }
 
     public func read<Value: Sendable>(
-        _ guarantee: ReadGuarantee, _ body: @Sendable (Machine) throws -> Value
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
-        try body(try await presentMachine())
+        try await presentMachine().withReader(body)
     }
 
     private func presentMachine() async throws(RaftError) -> Machine {

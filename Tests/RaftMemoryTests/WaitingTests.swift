@@ -1,6 +1,7 @@
 import RaftCore
 import RaftMembership
 import RaftMemory
+import TestHelpers
 import Testing
 
 /// Tests the functions that wait for a state of a node. No test sleeps or depends on the duration of a call.
@@ -67,23 +68,13 @@ struct WaitingTests {
 
     @Test("A wait ends when the node stops itself (D2)")
     func failed() async throws {
-        struct Broken: Error {}
-        /// Cannot make the effect of a command durable.
-        struct Fragile: DurableStateMachine {
-            var isChanged = false
-            var isInline: Bool { true }
-            mutating func apply(_ command: Int) -> Int {
-                isChanged = true
-                return command
-            }
-            func recoverDurableState() -> DurableState? { .initial }
-            mutating func makeDurable(_ state: DurableState) throws { if isChanged { throw Broken() } }
-        }
+        let disk = ListDisk()
         let node = try await Raft.start(
-            Fragile(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()))
+            StoredList(disk), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()))
         try await node.bootstrap([1: "memory:1"])
         try await node.wait(for: .role(.leader))
         let waiting = Task { try await node.wait(for: .applied(1000)) }
+        disk.fail(.commit, with: StorageError(.io, "broken"))
         _ = try? await node.propose(1)
         let error = await #expect(throws: RaftError.self) { try await waiting.value }
         #expect(error?.code == .stopped)

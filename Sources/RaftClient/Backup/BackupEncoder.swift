@@ -13,7 +13,7 @@ package struct BackupEncoder {
 
     /// - Throws: `StorageError` code `damaged` for a snapshot without a state, such as that of a witness.
     package init(_ header: BackupHeader) throws(StorageError) {
-        guard !header.snapshot.isWithoutBody else {
+        guard header.snapshot.size > 0 else {
             throw StorageError(.damaged, "snapshot \(header.snapshot.id) of node \(header.node) has no state")
         }
         self.header = header

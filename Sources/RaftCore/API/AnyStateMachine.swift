@@ -1,11 +1,13 @@
 /// A state machine of any type whose commands and outputs are bytes. Daemons use it for the state machine that their
 /// settings name.
-public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
+public struct AnyStateMachine: StateMachine, MachineWrapper {
     private var machine: any StateMachine
 
     public init(_ machine: some StateMachine) { self.machine = machine }
 
     package var release: MachineRelease { MachineRelease(of: machine) }
+
+    package var wrappedStore: (any StoredStateMachine)? { machine.stored }
 
     /// Returns the state machine with its own type.
     func unwrapped<Machine: StateMachine>(as _: Machine.Type) throws(RaftError) -> Machine {
@@ -55,12 +57,6 @@ public struct AnyStateMachine: DurableStateMachine, MachineWrapper {
     public mutating func restore(from source: SnapshotSource) throws { try machine.restore(from: source) }
 
     public mutating func beginNewCluster(at wallClock: Duration) { machine.beginNewCluster(at: wallClock) }
-
-    public func recoverDurableState() throws -> DurableState? {
-        try (machine as? any DurableStateMachine)?.recoverDurableState()
-    }
-
-    public mutating func makeDurable(_ state: DurableState) throws { try machine.makeDurableIfPossible(state) }
 
     public static func encodeCommand(_ command: [UInt8], into bytes: inout [UInt8]) { bytes.append(whole: command) }
     public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }

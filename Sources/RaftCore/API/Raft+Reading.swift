@@ -16,34 +16,48 @@ extension Raft {
     public func query(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) async throws(RaftError) -> Machine.Answer {
-        let machine = try await machine(guarantee)
-        do { return try machine.answer(query) } catch { throw RaftError(refusal: error) }
+        let answer = try await use(guarantee) { try $0.answer(query) }
+        do { return try answer.get() } catch { throw RaftError(refusal: error) }
     }
 
-    /// Passes a copy of the state machine to `body`, and returns its result.
+    /// Passes the state to `body`, and returns its result.
+    ///
+    /// The closure gets a copy of the state machine. For a ``StoredStateMachine`` it gets a reader instead, on a thread
+    /// that may block.
     ///
     /// ```swift
     /// let total = try await raft.read { $0.total }
     /// ```
     ///
-    /// - Parameter guarantee: how fresh the copy must be. Without it, the read is linearizable.
+    /// - Parameter guarantee: how fresh the state must be. Without it, the read is linearizable.
     /// - Throws: `RaftError` as ``query(_:_:)`` does, or what `body` throws.
     public func read<Value: Sendable>(
-        _ guarantee: ReadGuarantee, _ body: @Sendable (Machine) throws -> Value
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
-        try body(try await machine(guarantee))
+        try await use(guarantee) { try $0.withReader(body) }.get()
     }
 
-    private func machine(_ guarantee: ReadGuarantee) async throws(RaftError) -> Machine {
+    /// Runs `body` on this task, or on a reader's thread if the state is on disk (rule C13).
+    private func use<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine) throws -> Value
+    ) async throws(RaftError) -> Result<Value, any Error> {
+        guard !isStored else { return try await withMachine(guarantee) { machine in Result { try body(machine) } } }
+        let machine = try await withMachine(guarantee) { $0 }
+        return Result { try body(machine) }
+    }
+
+    private func withMachine<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine) -> Value
+    ) async throws(RaftError) -> Value {
         try await traced(.read) { trace throws(RaftError) in
             try await withCheckedContinuation { continuation in
-                read(guarantee, trace: trace) { continuation.resume(returning: $0) }
+                read(guarantee, trace: trace) { continuation.resume(returning: $0.map(body)) }
             }.get()
         }
     }
 
     /// Callback variant of ``read(_:_:)``. The callback runs on the driver's or the state machine's queue, and must not
-    /// block.
+    /// block. If the state is on disk, it gets the state machine on a reader's thread, and may block.
     /// - Parameter trace: The trace context of the caller.
     package func read(
         _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil,

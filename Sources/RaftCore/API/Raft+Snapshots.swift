@@ -6,7 +6,7 @@ extension Raft {
     /// the options.
     ///
     /// Any member can do this, and continues its work meanwhile. If the newest snapshot already covers everything, its
-    /// file is verified, and written again only if it is damaged.
+    /// file is verified, and written again only if it is damaged. A ``StoredStateMachine`` is only synced (rule S11).
     ///
     /// - Returns: the snapshot, durable.
     /// - Throws: `RaftError` of code `snapshotFailed`.
@@ -33,11 +33,12 @@ extension Raft {
 
     /// Callback variant of ``snapshot()`` and ``compact()``. The callback runs on the driver's queue and must not
     /// block.
+    /// - Parameter withBody: Whether a state on disk is copied, for a backup.
     package func takeSnapshot(
-        compacting: Bool = false,
+        compacting: Bool = false, withBody: Bool = false,
         completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
     ) {
-        driver.submit(.snapshot(compacts: compacting, completion))
+        driver.submit(.snapshot(compacts: compacting, needsBody: withBody, completion))
     }
 
     /// Opens the body of a snapshot that this node has, for a backup.

@@ -24,6 +24,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
     let release: MachineRelease
     /// Whether the state machine passes everything on to another one, and its commands are bytes.
     let isWrapper: Bool
+    /// Whether the state machine keeps its state on disk.
+    package let isStored: Bool
     let openBackups = BackupPlace.Count()
     private let termination: Termination
     private let isShuttingDown = Atomic<Bool>(false)
@@ -42,10 +44,12 @@ public final class Raft<Machine: StateMachine>: Sendable {
             options: startup.options, group: .first, hardState: opened.hardState, recovered: recovered,
             versions: release.versions, seed: environment.random())
         engine.times.log.stampsAll = release.usesTime
+        engine.snapshots.isStored = opened.store != nil
         host = NodeHost(
             startup, engine, storage: opened.storage, storageQueue: storageQueue, transport: transport,
             environment: environment)
-        driver = Driver(machine, engine, on: host, crashes: opened.crashes, tracer: startup.tracer) {
+        driver = Driver(machine, engine, on: host, crashes: opened.crashes, store: opened.store, tracer: startup.tracer)
+        {
             termination.end($0)
         }
         tracer = startup.tracer
@@ -53,6 +57,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release
         isWrapper = machine is any MachineWrapper
+        isStored = opened.store != nil
         self.termination = termination
         startup.tracer.info(
             .storageRecovered,
@@ -102,6 +107,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         var startup = startup
         startup.tracer = startup.tracer.with(.node(startup.node.rawValue)).scoped(to: "core")
         startup.versions = MachineRelease(of: machine).versions
+        startup.stored = machine.stored
         let (transport, environment) = try transport.make(
             TransportContext(
                 node: startup.node, tracer: startup.tracer.scoped(to: "transport"),
@@ -116,7 +122,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
                 try await transport.start(identity: raft.driver.identity, receiver: raft.host)
             } catch {
                 raft.driver.stopQueues()
-                await NodeStartup.close(opened.storage, on: storageQueue)
+                await NodeStartup.close(opened, on: storageQueue)
                 throw error
             }
             raft.begin()

@@ -34,7 +34,9 @@ extension Raft {
         }.get()
         var attempts = 3
         while true {
-            let snapshot = try await self.snapshot()
+            let snapshot = try await withCheckedContinuation { continuation in
+                takeSnapshot(withBody: true) { continuation.resume(returning: $0.map(\.snapshot)) }
+            }.get()
             let body = BackupBody(of: snapshot.id, in: self, place: place)
             do {
                 try await body.use { _ in }

@@ -6,12 +6,14 @@ public import RaftMembership
 /// Unlike a client, it has the state machine itself. Write a service against this protocol to test it without a
 /// cluster.
 public protocol RaftNode<Machine>: Replicated {
-    /// Passes a copy of the state machine to `body`, and returns its result.
+    /// Passes the state to `body`, and returns its result.
     ///
-    /// - Parameter guarantee: how fresh the copy must be.
+    /// The closure gets a copy of the state machine. For a ``StoredStateMachine`` it gets a reader instead, on a thread
+    /// that may block.
+    /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as a query does, or what `body` throws.
     func read<Value: Sendable>(
-        _ guarantee: ReadGuarantee, _ body: @Sendable (Machine) throws -> Value
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value
 
     /// The outputs of the commands that this node applies from now on. Each use of this property begins a new sequence.
@@ -37,9 +39,10 @@ public protocol RaftNode<Machine>: Replicated {
 }
 
 extension RaftNode {
-    /// Passes a copy of the state machine to `body`, and returns its result. The copy has every command that was
-    /// acknowledged before.
-    public func read<Value: Sendable>(_ body: @Sendable (Machine) throws -> Value) async throws -> Value {
+    /// Passes the state to `body`, and returns its result. The state has every command that was acknowledged before.
+    public func read<Value: Sendable>(
+        _ body: @escaping @Sendable (Machine.Reader) throws -> Value
+    ) async throws -> Value {
         try await read(.linearizable, body)
     }
 

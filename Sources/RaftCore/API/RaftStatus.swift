@@ -135,8 +135,11 @@ extension RaftStatus {
         public var index: LogIndex
         /// The reason, in one line.
         public var reason: String
+        /// Whether the state machine tries again by itself, because its disk is full or its database is locked.
+        public var isTemporary: Bool
 
-        package init(index: LogIndex, reason: String) {
+        package init(index: LogIndex, reason: String, isTemporary: Bool = false) {
+            self.isTemporary = isTemporary
             self.index = index
             self.reason = reason
         }

@@ -111,9 +111,9 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
 
 extension TypedMachine: RaftNode where Bytes: RaftNode {
     func read<Value: Sendable>(
-        _ guarantee: ReadGuarantee, _ body: @Sendable (Machine) throws -> Value
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
-        try await bytes.read(guarantee) { try body(try $0.unwrapped(as: Machine.self)) }
+        try await bytes.read(guarantee) { try $0.unwrapped(as: Machine.self).withReader(body) }
     }
 
     var outputs: RaftOutputs<Machine.Output> { bytes.outputs.converted { try Self.output(in: $0) } }

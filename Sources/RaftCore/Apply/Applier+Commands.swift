@@ -70,7 +70,8 @@ extension MachineApplier {
         guard let waiter = waiters.take(at: index) else { return nil }
         // A proposal succeeds only if its own entry was committed, so the terms must match too (rule W3).
         if waiter.id.term == batch.term(at: position) { return waiter.proposal }
-        tally.fail(waiter.proposal, RaftError(.unknown, "another entry was committed at index \(index)"))
+        let error = RaftError(.unknown, "another entry was committed at index \(index)")
+        afterCommit { [tally] in tally.fail(waiter.proposal, error) }
         return nil
     }
 
@@ -88,7 +89,7 @@ extension MachineApplier {
                     if let proposal { succeed(proposal, output, at: index) }
                 }
             }
-            if streams.hasWaiting { streams.applied(to: machine) }
+            if streams.hasWaiting, store == nil { streams.applied(to: machine) }
         } catch {
             try endWithoutOutput(error, at: index, proposal, of: call)
         }
@@ -103,9 +104,9 @@ extension MachineApplier {
         if let refusal = error as? CommandRefused {
             state.applied = index
             if let call { keep(refusal, of: call) }
-            proposal?.fail(RaftError(refusal: refusal))
-            return
+            return failAfterCommit(proposal, RaftError(refusal: refusal))
         }
+        if store != nil, error.isTemporary { throw PostponedBatch(cause: error) }
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
         throw FailedCommand(reason: reason, proposal: proposal)
     }
@@ -118,7 +119,8 @@ extension MachineApplier {
             guard isOwn(proposal) else { return }
         }
         // Safe: an object of the same class has passed the cast in `isOwn`.
-        unsafeDowncast(proposal, to: TypedProposal<Machine.Output>.self).succeed(output, at: index)
+        let typed = unsafeDowncast(proposal, to: TypedProposal<Machine.Output>.self)
+        if store == nil { typed.succeed(output, at: index) } else { succeedAfterCommit(typed, output, at: index) }
     }
 
     /// Returns whether `proposal` accepts outputs of this state machine, and remembers its class if so.
@@ -137,15 +139,14 @@ extension MachineApplier {
     private func configure(_ position: Int, of batch: EntryBatch) throws {
         guard let payload = batch.withPayload(at: position, { try? MembershipCodec.decode($0) }) else { return }
         try useVersion(of: payload.membership)
-        state.cluster = payload.cluster
+        state.replicated.cluster = payload.cluster
         state.sessions.members.end(except: payload.membership)
-        state.record = nil
     }
 
     /// Uses the version of this configuration from now on.
     /// - Throws: `FailedCommand` if this release does not know the version. The state machine then halts (rule C11).
     func useVersion(of membership: Membership) throws(FailedCommand) {
         if let obstacle = release.obstacle(to: membership) { throw FailedCommand(reason: obstacle, proposal: nil) }
-        state.version = membership.machineVersion
+        state.replicated.version = membership.machineVersion
     }
 }

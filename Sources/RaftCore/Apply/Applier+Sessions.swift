@@ -36,7 +36,7 @@ extension MachineApplier {
             if let proposal { answer(proposal, result) }
         case .refused(let why):
             state.applied = index
-            proposal?.fail(Self.error(for: why, call))
+            failAfterCommit(proposal, Self.error(for: why, call))
         }
     }
 
@@ -49,7 +49,7 @@ extension MachineApplier {
         // No proposal waits for this entry. One may wait for an entry that this one has replaced.
         _ = takeProposal(position, of: batch, &waiters)
         advance(to: index)
-        let proposal = forwarded.take(call.serial, of: call.run)
+        let proposal = takeForwarded(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
         case .execute: try execute(position, of: batch, proposal, of: .member(call))
         case .repeated(let result):
@@ -57,12 +57,12 @@ extension MachineApplier {
             if let proposal { answer(proposal, result) }
         case .refused:
             state.applied = index
-            if let proposal { tally.fail(proposal, RaftError(.unknown, "the session of this node has ended")) }
+            guard let proposal else { return }
+            afterCommit { [tally] in tally.fail(proposal, RaftError(.unknown, "the session of this node has ended")) }
         }
     }
 
     private func sessionsChanged(_ expired: Int, at index: LogIndex) {
-        state.record = nil
         gauge.show(state.sessions)
         guard expired > 0 else { return }
         tracer.info(
@@ -81,7 +81,7 @@ extension MachineApplier {
             session = SessionID(index: index, nonce: nonce)
             guard state.sessions.isOpen(session) else {
                 let message = "\(state.sessions.count) client sessions are in use already: try again later"
-                proposal?.fail(RaftError(.overloaded, message))
+                failAfterCommit(proposal, RaftError(.overloaded, message))
                 return expired
             }
             tracer.debug(.sessionOpened, "client session \(session) is open", fields: [.index(index.rawValue)])
@@ -90,11 +90,11 @@ extension MachineApplier {
             session = id
         case nil:
             // Not reachable: the log accepts only entries that can be decoded.
-            proposal?.fail(RaftError(.refused, "entry \(index) has an unknown session operation"))
+            failAfterCommit(proposal, RaftError(.refused, "entry \(index) has an unknown session operation"))
             return 0
         }
         let opened = OpenedSession(id: session, limits: state.sessions.limits)
-        (proposal as? TypedProposal<OpenedSession>)?.succeed(opened, at: index)
+        if let proposal = proposal as? TypedProposal<OpenedSession> { succeedAfterCommit(proposal, opened, at: index) }
         return expired
     }
 
@@ -106,14 +106,16 @@ extension MachineApplier {
                 let output = try bytes.withUnsafeBytes { try Machine.decodeOutput($0) }
                 succeed(proposal, output, at: result.index)
             } catch {
-                proposal.fail(RaftError(.refused, "the command was applied, and its output cannot be read: \(error)"))
+                failAfterCommit(
+                    proposal, RaftError(.refused, "the command was applied, and its output cannot be read: \(error)"))
             }
         case .refused(let why, let value):
             var error = RaftError(.refused, why)
             error.refusalValue = value
-            proposal.fail(error)
+            failAfterCommit(proposal, error)
         case .lost(let why):
-            proposal.fail(RaftError(.refused, "the command was applied, and its output could not be kept: \(why)"))
+            failAfterCommit(
+                proposal, RaftError(.refused, "the command was applied, and its output could not be kept: \(why)"))
         }
     }
 

@@ -1,85 +1,119 @@
 import DequeModule
-package import RaftMembership
+import RaftMembership
 import RaftTracing
 
-// Support for state machines that store their applied index themselves (rule C5).
+/// The error for a batch that this node's disk cannot take now. It is undone, and tried again (rule C13).
+struct PostponedBatch: Error {
+    let cause: any Error
+}
+
+// Applies entries to a state machine that keeps its state on disk: each batch in one transaction (rules C5, C13).
 extension MachineApplier {
-    /// Loads the durable state of a state machine that stores its applied index itself. Runs once, before the first
-    /// request.
-    func recoverDurableState() {
-        state.isDurable = false
+    /// Continues after the last commit of the state machine. Runs once, before the first request.
+    func resume(from store: StateStore) {
+        state.replicated = store.committed
+        state.isUnconfirmed = store.isUnconfirmed
+        gauge.show(state.sessions)
+        if let obstacle = release.obstacle(to: state.version) { halt(before: state.applied.next, obstacle) }
+    }
+
+    /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
+    ///
+    /// If it throws, the state is that of a commit, and `waiters` has all proposals that were not answered.
+    func applyAndCommit(_ batch: EntryBatch, _ waiters: inout WaiterQueue, to store: StateStore) throws {
+        guard !batch.isEmpty, batch.lastIndex > state.applied else { return }
+        let batch = batch.slice(from: max(batch.firstIndex, state.applied.next))
+        let before = waiters
         do {
-            guard let own = try (machine as? any DurableStateMachine)?.recoverDurableState() else { return }
-            guard own.applied == .zero || !own.record.isEmpty else {
-                throw StorageError(.damaged, "it has applied entry \(own.applied), but has no `DurableState.record`")
-            }
-            try state.readRecord(own.record)
-            state.isUnconfirmed = state.cluster != nil
-            state.isDurable = true
-            // Entries up to this index are skipped, because the state already contains their effects.
-            state.applied = own.applied
+            try applyEntries(batch, &waiters)
+            guard !state.isWitness else { return }
+            state.replicated.last.term = batch.term(at: batch.count - 1)
+            try commit(to: store)
+        } catch {
+            let last = state.applied
+            state.replicated = store.rollback()
+            state.answers = []
+            outputs.discard()
             gauge.show(state.sessions)
-            if let obstacle = release.obstacle(to: state.version) { halt(before: state.applied.next, obstacle) }
-        } catch {
-            state.condition = .failed
-            report(.failure(NodeFailure("the state machine could not read its state: \(error)", as: .nodeFenced)))
+            waiters = before
+            guard let failed = error as? FailedCommand else { throw error }
+            // The failed command may have done half of its work. Those before it are applied again, without it.
+            if last >= batch.firstIndex, last < batch.lastIndex {
+                try applyAndCommit(batch.prefix(through: last), &waiters, to: store)
+            }
+            throw FailedCommand(reason: failed.reason, proposal: nil)
         }
+        (state.failures, state.postponed) = (0, nil)
+        streams.stateReplaced()
+        sendAnswers()
     }
 
-    /// Checks that the state that was found on disk belongs to the log of `cluster`. Otherwise the state machine would
-    /// skip entries that it has never seen, so the node stops.
-    /// - Returns: false if the state machine has failed.
-    func confirmState(in cluster: ClusterID?) -> Bool {
-        state.isUnconfirmed = false
-        let reason: String
-        if let own = state.cluster, let cluster, own != cluster {
-            reason =
-                "the database of the state machine belongs to cluster \(own), but the log of this node to "
-                + "cluster \(cluster): give the state machine an empty database, or the database of this cluster"
-        } else if let logEnd, state.applied > logEnd {
-            reason =
-                "the database of the state machine has applied entry \(state.applied), but the log of this node ends "
-                + "at entry \(logEnd): put back the data directory that belongs to it; if that is lost, start this "
-                + "node with an empty data directory, or use the command recover if it is the last node"
-        } else {
-            return true
-        }
-        state.condition = .failed
-        report(.failure(NodeFailure(reason, as: .nodeFenced)))
-        return false
-    }
-
-    /// The error for reads of a state that may belong to another cluster.
-    static var unconfirmedState: RaftError {
-        RaftError(
-            .unconfirmed,
-            "this node does not know yet whether the database of its state machine belongs to its cluster: try again, "
-                + "or ask another node")
-    }
-
-    /// Makes the applied state durable, in one transaction with the applied index and the framework's record. Does
-    /// nothing for other state machines.
-    /// - Returns: false if the state machine has failed.
-    func makeDurable() -> Bool {
-        // A witness has no state that could be made durable.
-        guard state.isDurable == true, !state.isWitness else { return true }
-        let record = state.record ?? state.encodeRecord()
-        state.record = record
+    private func commit(to store: StateStore) throws {
         do {
-            try machine.makeDurableIfPossible(DurableState(applied: state.applied, record: record))
-            return true
+            try store.commit(&state.replicated)
+        } catch let error where error.isTemporary {
+            throw PostponedBatch(cause: error)
+        } catch let error as StorageError {
+            throw NodeFailure("the state machine could not commit entry \(state.applied): \(error)", as: .nodeFenced)
         } catch {
-            state.condition = .failed
-            let reason = "the state machine could not write its state at entry \(state.applied): \(error)"
-            report(.failure(NodeFailure(reason, as: .nodeFenced)))
-            return false
+            throw FailedCommand(reason: "the state machine failed: \(error)", proposal: nil)
         }
     }
 
-    /// Returns the entries of `batch` that the state machine has not applied yet.
-    func pending(of batch: EntryBatch) -> EntryBatch {
-        guard state.isDurable == true, batch.firstIndex <= state.applied else { return batch }
-        return batch.slice(from: state.applied.next)
+    /// Syncs the state, so that the log up to `index` is not needed any more (rule C14).
+    /// - Returns: The reason why that was not possible; nil after a sync.
+    func sync(through index: LogIndex) -> String? {
+        guard let store, state.condition == .working, state.applied >= index else {
+            return "the state machine has not applied entry \(index)"
+        }
+        do {
+            try store.sync()
+            return nil
+        } catch {
+            let failure = NodeFailure.notSynced(error)
+            if !error.isTemporary { stop(with: failure) }
+            return failure.reason
+        }
+    }
+
+    // MARK: Calls that wait for the commit
+
+    func sendAnswers() {
+        for answer in state.answers { answer() }
+        state.answers.removeAll(keepingCapacity: true)
+    }
+
+    /// Ends a call with an output: now, or after the commit if the state is on disk.
+    @inline(never)
+    func succeedAfterCommit<Value>(_ proposal: TypedProposal<Value>, _ value: Value, at index: LogIndex) {
+        afterCommit { proposal.succeed(value, at: index) }
+    }
+
+    func failAfterCommit(_ proposal: Proposal?, _ error: RaftError) {
+        if let proposal { afterCommit { proposal.fail(error) } }
+    }
+
+    func afterCommit(_ answer: @escaping @Sendable () -> Void) {
+        if store == nil { answer() } else { state.answers.append(answer) }
+    }
+
+    /// Returns the proposal of this node that waits for a forwarded command; nil if there is none.
+    ///
+    /// For a state on disk it returns a substitute, so that the call stays where it is if the batch is undone.
+    func takeForwarded(_ serial: UInt64, of run: MemberRun) -> Proposal? {
+        store == nil ? forwarded.take(serial, of: run) : substitute(for: serial, of: run)
+    }
+
+    @inline(never)
+    private func substitute(for serial: UInt64, of run: MemberRun) -> Proposal? {
+        guard run == forwarded.run else { return nil }
+        return CallbackProposal<Output>(payload: []) { [forwarded] result in
+            guard let proposal = forwarded.take(serial, of: run) else { return }
+            switch result {
+            case .success(let (output, index)): (proposal as? TypedProposal<Output>)?.succeed(output, at: index)
+            case .failure(let error): proposal.fail(error)
+            }
+        }
     }
 
     /// Fails proposals whose entries the state machine has already applied, because their outputs are not known.
@@ -92,46 +126,65 @@ extension MachineApplier {
                     .unknown, "the state machine had already applied entry \(waiter.id.index), and its output is lost"))
         }
     }
-}
 
-// The framework's record in a durable state machine: cluster (16, zero before the first configuration), version of the
-// state machine in use (4), and the client sessions as `SessionTable` writes them. The state machine skips the entries
-// that it has applied, so it cannot learn the first two from the log.
-extension ApplierState {
-    func encodeRecord() -> [UInt8] {
-        var writer = ByteWriter(capacity: 64)
-        writer.write(cluster?.high ?? 0)
-        writer.write(cluster?.low ?? 0)
-        writer.write(UInt32(clamping: version))
-        writer.write(sessions.encode())
-        return writer.bytes
-    }
+    // MARK: A disk that is full or locked
 
-    /// Continues with a record that a state machine has stored. It is empty for a new state machine.
-    fileprivate mutating func readRecord(_ bytes: [UInt8]) throws {
-        if bytes.isEmpty { return }
-        do {
-            try bytes.withUnsafeBytes { raw in
-                var reader = ByteReader(raw)
-                let found = ClusterID(high: try reader.read(), low: try reader.read())
-                cluster = found == ClusterID(high: 0, low: 0) ? nil : found
-                version = Int(try reader.read(UInt32.self))
-                let rest = reader.remaining
-                sessions = try SessionTable(record: [UInt8](try reader.readRaw(rest)))
-            }
-        } catch let error as WireError {
-            throw StorageError(.damaged, "`DurableState.record` in the state machine's database \(error)")
+    /// Has the entries up to `index` applied again later. At first their callers and all other requests wait. After
+    /// 150 ms the state machine counts as halted until an attempt succeeds, so that another node serves the clients.
+    func postpone(through index: LogIndex, _ waiters: WaiterQueue, because cause: any Error) {
+        let delay: UInt64 = min(10_000_000 << min(state.failures, 7), 1_000_000_000)
+        state.failures += 1
+        report(.input(.applied(through: min(state.applied, index))))
+        guard state.failures <= 4 else {
+            haltForNow(before: state.applied.next, because: cause, for: delay)
+            return fail(waiters, refusal)
         }
-        record = bytes
+        state.isPaused = true
+        state.held = [.apply(through: index, entries: [], waiters: waiters)]
+        report(.applyLater(delay, "\(cause)"))
+    }
+
+    /// Halts the state machine, and has `resumeAfterHalt` called after `delay` nanoseconds.
+    func haltForNow(before index: LogIndex, because cause: any Error, for delay: UInt64) {
+        if state.postponed != index {
+            halt(before: index, "its state cannot be written: \(cause)", isTemporary: true)
+        }
+        (state.condition, state.postponed) = (.halted, index)
+        report(.applyLater(delay, "\(cause)"))
+    }
+
+    /// Returns the requests that a state machine repeats after `haltForNow`.
+    func resumeAfterHalt() -> [ApplyRequest] {
+        guard state.condition == .halted, state.postponed != nil else { return [] }
+        state.condition = .working
+        let entries = ApplyRequest.apply(through: state.orderedThrough, entries: [], waiters: WaiterQueue())
+        return state.restoreRequest.map { [$0, entries] } ?? [entries]
+    }
+
+    // MARK: A state that was ahead of the log
+
+    /// Confirms a state that was ahead of the log at the start, if the log has now reached its last entry (rule C15).
+    /// - Parameter term: Returns the term of that entry in the log.
+    /// - Throws: `NodeFailure` if the log has another entry there.
+    func confirmState(reaching index: LogIndex, term: () throws -> Term) throws {
+        guard state.isUnconfirmed, index >= state.applied, state.applied > .zero else { return }
+        let found = LogID(term: try term(), index: state.applied)
+        guard found == state.replicated.last else {
+            throw NodeFailure(StorageError.otherLog(state.replicated.last, found: found).message, as: .nodeFenced)
+        }
+        state.isUnconfirmed = false
+    }
+
+    /// The error for reads of a state that may belong to another log.
+    static var unconfirmedState: RaftError {
+        RaftError(
+            .unconfirmed,
+            "the database of this node's state machine does not match its log yet: try again, or ask another node")
     }
 }
 
-extension DurableState {
-    /// Creates the state of a cluster without client sessions.
-    package init(applied: LogIndex, cluster: ClusterID, version: Int) {
-        var state = ApplierState(applied: applied)
-        state.cluster = cluster
-        state.version = version
-        self.init(applied: applied, record: state.encodeRecord())
+extension NodeFailure {
+    static func notSynced(_ error: any Error) -> Self {
+        Self("the state machine could not sync its state: \(error)", as: .nodeFenced)
     }
 }

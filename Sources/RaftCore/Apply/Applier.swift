@@ -11,19 +11,23 @@ enum ApplyRequest: Sendable {
     case read(MachineRead, ReadProof)
     /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
+    /// Sync a state on disk, which must have this entry. The closure gets the reason for a failure, or nil.
+    case sync(through: LogIndex, @Sendable (String?) -> Void)
     /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.
     case restore(Snapshot, @Sendable (Restoration) -> Void)
     /// Replace the state machine with the restored copy. The closure gets the old state machine and releases it.
     case restored(Restoration, @Sendable (Restoration) -> Void)
     /// Halt before this snapshot, because the state machine could not read it, for this reason.
     case unreadable(Snapshot, String)
+    /// Restore this snapshot again later, because a state on disk could not be written now.
+    case notStored(Snapshot, any Error)
     /// Pass the command of the state machine's timer to the closure, if it is due at this time of the log.
     case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
     /// End the call with the metrics of the state machine. Does not wait for a snapshot.
     case measure(MetricsRequest)
     /// Report that the applier is alive.
     case beat
-    /// Continue after a pause in which the driver's queue did other work.
+    /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.
     case goOn
     /// Call the closure after all other requests. This is the last request.
     case finish(@Sendable () -> Void)
@@ -58,18 +62,12 @@ package struct StateView: Sendable {
 /// The type is not generic, so that the offsets of its fields are known at compile time. Looking them up at run time
 /// would cost more than applying a command.
 struct ApplierState {
-    var applied: LogIndex
-    /// The cluster whose log was applied; nil before the first configuration.
-    var cluster: ClusterID?
-    /// The version of the state machine that the cluster uses. Only configurations change it (rule C10).
-    var version = 1
-    /// The client sessions. Only log entries change them (rule W4).
-    var sessions = SessionTable()
-    /// The record for a durable state machine (see `encodeRecord`); nil if it has changed since it was encoded.
-    var record: [UInt8]?
-    /// Whether the state machine stores its applied index itself (rule C5); nil until the state machine was asked.
-    var isDurable: Bool?
-    /// Whether the state was found on disk, and is not yet known to belong to this node's log (rule C5).
+    /// The applied entry, the cluster, the version and the client sessions. Only log entries change them. The term of
+    /// the entry is kept only for a state on disk.
+    var replicated = FrameworkState()
+    /// Whether the first request has arrived.
+    var hasBegun = false
+    /// Whether the state was found on disk, and is not yet known to belong to this node's log (rule C15).
     var isUnconfirmed = false
     /// Whether this node is a witness. A witness gets entries without bodies, and applies none of them (rule X2).
     var isWitness = false
@@ -87,6 +85,17 @@ struct ApplierState {
     /// Whether the outputs of the present batch have readers.
     var collectsOutputs = false
 
+    // For a state on disk.
+    /// The ends of calls, which wait for the commit of the present batch.
+    var answers: [@Sendable () -> Void] = []
+    /// The number of attempts in a row that found the disk full or the database locked.
+    var failures = 0
+    /// The entry before which the state machine has halted for that reason; nil after a success.
+    var postponed: LogIndex?
+    /// The last entry that was ordered to be applied, and a snapshot that is not installed yet. They are tried again.
+    var orderedThrough = LogIndex.zero
+    var restoreRequest: ApplyRequest?
+
     /// The condition of the state machine.
     enum Condition {
         case working
@@ -98,6 +107,16 @@ struct ApplierState {
     }
 
     init(applied: LogIndex) { self.applied = applied }
+
+    var applied: LogIndex {
+        get { replicated.last.index }
+        set { replicated.last.index = newValue }
+    }
+    var version: Int { replicated.version }
+    var sessions: SessionTable {
+        _read { yield replicated.sessions }
+        _modify { yield &replicated.sessions }
+    }
 
     /// Whether new requests must wait.
     var isWaiting: Bool { isRestoring || isAwaitingState || isPaused }
@@ -126,9 +145,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     /// The work before which the state machine halts, because earlier processes have crashed there; nil if there is
     /// none.
     let barrier: MachineWork?
-    /// The end of a voter's log at the start. A durable state cannot be beyond it (rule C6). Nil for other nodes, which
-    /// may have lost their log and get it again.
-    let logEnd: LogIndex?
+    /// The state on disk, and the threads that read it; nil for a state machine in memory.
+    let store: StateStore?
+    private let readers: ReaderPool?
     /// The versions of the state machine that this program knows.
     let release: MachineRelease
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
@@ -155,7 +174,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         options: EngineOptions = EngineOptions(), gate: ReadGate? = nil,
         gauge: AppliedGauge = AppliedGauge(), pulse: LivenessCounters = LivenessCounters(),
         tally: ProposalTally = ProposalTally(), forwarded: ForwardedCalls = ForwardedCalls(),
-        crashes: CrashCounter = CrashCounter(), streams: StreamHub = StreamHub { _ in }, logEnd: LogIndex? = nil,
+        crashes: CrashCounter = CrashCounter(), streams: StreamHub = StreamHub { _ in }, store: StateStore? = nil,
+        readers: ReaderPool? = nil,
         clock: @escaping @Sendable () -> UInt64 = { 0 }, tracer: RaftTracer = .silent,
         report: @escaping @Sendable (Mail) -> Void
     ) {
@@ -174,7 +194,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         self.crashes = crashes
         self.streams = streams
         barrier = crashes.barrier
-        self.logEnd = logEnd
+        self.store = store
+        self.readers = readers
         release = MachineRelease(of: machine)
         self.clock = clock
         self.tracer = tracer
@@ -194,8 +215,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     func run() {
         while let orders = queue.drain() {
-            if state.isDurable == nil {
-                recoverDurableState()
+            if !state.hasBegun {
+                state.hasBegun = true
+                if let store { resume(from: store) }
                 if release.usesTime { showTimer() }
             }
             let heldBefore = state.held.count
@@ -214,7 +236,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         dropPassed(&waiters)
         do {
             try applyEntries(batch, &waiters)
-            if endBatch() { return true }
+            endBatch()
+            return true
         } catch {
             stopApplying(error)
         }
@@ -225,7 +248,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     /// Returns whether `batch` can be applied immediately: it is next, no other work blocks it, and it is small enough
     /// to run without a check of the clock.
     private func canApplyAtOnce(_ batch: EntryBatch) -> Bool {
-        !state.isWaiting && state.condition == .working && !state.isWitness && state.isDurable != nil
+        !state.isWaiting && state.condition == .working && !state.isWitness && state.hasBegun
             && batch.firstIndex == state.applied.next && batch.byteCount <= Self.partBytes
     }
 
@@ -239,6 +262,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         }
         if case .goOn = order {
             state.isPaused = false
+            state.held = resumeAfterHalt() + state.held
             return handleHeld()
         }
         guard state.isWaiting else {
@@ -262,14 +286,17 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             state.isRestoring = false
             halt(before: snapshot.last.index, reason)
             handleHeld()
-        case .finish(let completion):
+        case .notStored(let snapshot, let cause):
+            state.isRestoring = false
+            haltForNow(before: snapshot.last.index, because: cause, for: 10_000_000_000)
+            handleHeld()
+        case .finish:
             // The node stops, so it does not need the snapshot any more.
             for order in state.held { drop(order) }
             state.held = []
             // A node that stops while it restores a snapshot has not crashed.
             crashes.end()
-            outputs.finish()
-            completion()
+            carryOut(order)
         case .apply(let through, _, let waiters) where !state.isPaused:
             // Merge this with the waiting request before it, if possible. The entries are read from storage later, so
             // that they do not fill the memory.
@@ -290,33 +317,29 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     }
 
     private func install(_ restoration: Restoration) {
-        guard let restoration = restoration as? MachineRestoration<Machine> else { return }
-        state.isRestoring = false
-        restoration.exchange(with: &machine)
+        (state.isRestoring, state.isUnconfirmed) = (false, false)
+        (state.restoreRequest, state.postponed, state.failures) = (nil, nil, 0)
+        (restoration as? MachineRestoration<Machine>)?.exchange(with: &machine)
         streams.stateReplaced()
-        state.sessions = restoration.sessions
-        state.record = nil
-        state.applied = restoration.snapshot.last.index
-        state.cluster = restoration.snapshot.cluster
+        state.replicated = store?.committed ?? FrameworkState(at: restoration.snapshot, restoration.sessions)
+        do { try store?.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
         gauge.show(state.sessions)
         // The snapshot may contain commands that this node has forwarded (rule W7).
         if let run = forwarded.run {
             for result in state.sessions.members.results(of: run) {
                 if let proposal = forwarded.take(result.serial, of: run) { answer(proposal, result) }
             }
+            sendAnswers()
         }
         outputs.publishGap()
-        guard endBatch() else { return }
+        endBatch()
         report(.input(.applied(through: state.applied)))
     }
 
-    /// Makes the applied entries durable, and then shows their outputs and the next timer.
-    /// - Returns: false if the state machine has failed.
-    private func endBatch() -> Bool {
-        guard makeDurable() else { return false }
+    /// Shows the outputs of the applied entries, and the next timer.
+    private func endBatch() {
         if state.collectsOutputs { outputs.publish() }
         if release.usesTime { showTimer() }
-        return true
     }
 
     /// Not inlined, because its callers would look up the timer's type also for a state machine without one.
@@ -327,13 +350,14 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         switch order {
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
-        case .view, .restore, .restored, .unreadable, .timer, .measure, .beat, .goOn, .finish: break
+        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .beat, .goOn, .finish: break
         }
     }
 
     private func carryOut(_ order: ApplyRequest) {
         switch order {
         case .apply(let through, let entries, let waiters):
+            state.orderedThrough = max(state.orderedThrough, through)
             guard state.condition == .working else {
                 fail(waiters, refusal)
                 return
@@ -350,6 +374,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             // Take the state first, and then check the clock again (rule R4).
             let seen = machine
             switch gate?.verdict(on: proof) ?? .holds {
+            case .holds where readers != nil: readOnDisk(read, from: seen, proof)
             // Safe: `Raft` makes only reads of its own state machine. A checked cast would look up the type at run
             // time.
             case .holds: unsafeDowncast(read, to: TypedRead<Machine>.self).end(with: seen, proof)
@@ -366,17 +391,16 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                                 machine: $0, sessions: state.sessions, applied: state.applied)
                         }
                     })
+        case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin):
             guard state.condition != .failed else { return }
-            // The state of another cluster does not count. Its index may be higher than that of a restored backup.
-            let isOtherCluster = state.cluster.map { $0 != snapshot.cluster } ?? false
-            if isOtherCluster { state.isUnconfirmed = false }
-            guard !state.isUnconfirmed || confirmState(in: snapshot.cluster) else { return }
-            guard snapshot.last.index > state.applied || isOtherCluster else {
-                // A state machine that stores its applied index itself already has this state, or a later one (rules
-                // C5, S2).
-                if state.isDurable == true { report(.input(.applied(through: snapshot.last.index))) }
-                return
+            guard snapshot.last.index > state.applied else {
+                // A state on disk already has this position, or a later one (rules C5, S2).
+                guard store != nil else { return }
+                do { try confirmState(reaching: snapshot.last.index) { snapshot.last.term } } catch {
+                    return stopApplying(error)
+                }
+                return report(.input(.applied(through: snapshot.last.index)))
             }
             let work = MachineWork.restoring(snapshot.last.index)
             guard work != barrier else { return halt(before: work.index, work.reasonToHalt) }
@@ -394,24 +418,42 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 return halt(before: work.index, error.reason)
             }
             state.isRestoring = true
-            begin(MachineRestoration(snapshot, machine, crashes: crashes))
+            guard let store else { return begin(MachineRestoration(snapshot, machine, crashes: crashes)) }
+            state.restoreRequest = order
+            begin(StoreRestoration(snapshot, store, crashes: crashes))
         case .restored(let restoration, let release): release(restoration)
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
-        case .unreadable, .measure, .beat, .goOn: break
+        case .unreadable, .notStored, .measure, .beat, .goOn: break
         case .finish(let completion):
+            if let store {
+                state.condition = .failed
+                store.close()
+            }
             outputs.finish()
             completion()
         }
     }
 
+    /// Runs a read on a reader's thread. It may see a later commit, which is at least as fresh (rule C13).
+    @inline(never)
+    private func readOnDisk(_ read: MachineRead, from machine: Machine, _ proof: ReadProof) {
+        let isAdmitted = readers?.run { (read as? TypedRead<Machine>)?.end(with: machine, proof) }
+        if isAdmitted != true { read.fail(.tooManyCalls) }
+    }
+
+    /// Stops the node, because the state machine cannot be used any more.
+    func stop(with failure: NodeFailure) {
+        state.condition = .failed
+        report(.failure(failure))
+    }
+
     /// Stops applying before the next entry. If the state machine cannot apply it, the state machine halts (rule C11).
-    /// Any other error comes from storage, which could not read the entries. The node then stops.
+    /// Any other error comes from a disk. The node then stops.
     private func stopApplying(_ error: any Error) {
         guard let failed = error as? FailedCommand else {
-            state.condition = .failed
             let reason = "storage failed: entries from \(state.applied.next) on could not be read: \(error)"
-            return report(.failure(NodeFailure(reason, as: .storageFailed)))
+            return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
         }
         report(.input(.applied(through: state.applied)))
         halt(before: state.applied.next, failed.reason)
@@ -421,14 +463,15 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         }
     }
 
-    func halt(before index: LogIndex, _ reason: String) {
-        state.condition = .halted
-        report(.input(.machineHalted(RaftStatus.Halt(index: index, reason: reason))))
+    func halt(before index: LogIndex, _ reason: String, isTemporary: Bool = false) {
+        (state.condition, state.postponed) = (.halted, nil)
+        if !isTemporary { state.restoreRequest = nil }
+        report(.input(.machineHalted(RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary))))
         // Readers of outputs then read the state again, and learn of the halt from the error.
         outputs.publishGap()
     }
 
-    private func fail(_ waiters: WaiterQueue, _ error: RaftError) {
+    func fail(_ waiters: WaiterQueue, _ error: RaftError) {
         for waiter in waiters.all { tally.fail(waiter.proposal, error) }
     }
 
@@ -437,7 +480,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     }
 
     /// The error for requests that a state machine does not carry out because it has halted or failed.
-    private var refusal: RaftError {
+    var refusal: RaftError {
         state.condition == .halted
             ? RaftError(.unknown, "the state machine of this node has halted: other nodes may apply the command")
             : RaftError(.failed, "this node stopped after an error, and applies no more entries")
@@ -450,11 +493,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         var began: UInt64?
         dropPassed(&waiters)
         do {
-            if state.isUnconfirmed {
-                // No snapshot came first, so the log begins with the configuration that formed the cluster.
-                let first = try entries.first ?? storage.entries(of: group, in: 1..<2, maxBytes: 1)
-                let payload = first.withPayload(at: 0) { try? MembershipCodec.decode($0) }
-                guard confirmState(in: payload?.cluster) else { return fail(waiters, refusal) }
+            try confirmState(reaching: index) {
+                try storage.entries(of: group, in: state.applied..<state.applied.next, maxBytes: 1).term(at: 0)
             }
             while state.applied < index {
                 var batch: EntryBatch
@@ -472,8 +512,12 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                         cached.insert(whole.slice(from: batch.lastIndex.next), at: cached.startIndex)
                     }
                 }
-                try applyEntries(pending(of: batch), &waiters)
-                guard endBatch() else { break }
+                if let store {
+                    try applyAndCommit(batch, &waiters, to: store)
+                } else {
+                    try applyEntries(batch, &waiters)
+                }
+                endBatch()
                 guard isInline, state.applied < index else { continue }
                 let now = clock()
                 if let began, now > began + Self.longestTurn {
@@ -481,11 +525,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 }
                 began = began ?? now
             }
-            guard state.condition == .working else {
-                fail(waiters, refusal)
-                return
-            }
             report(.input(.applied(through: index)))
+        } catch let error as PostponedBatch {
+            postpone(through: index, waiters, because: error.cause)
         } catch let error as StorageError where error.code == .missing {
             state.isAwaitingState = true
             state.held = [.apply(through: index, entries: [], waiters: waiters)]

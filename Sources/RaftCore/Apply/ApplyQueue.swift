@@ -19,6 +19,10 @@ final class ApplyQueue {
     private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
     private let ownQueue: (any SerialQueue)?
+    /// The threads for reads; nil unless the state is on disk.
+    private let readers: ReaderPool?
+    /// The last entry that a state on disk had at the start.
+    let storedAtStart: LogIndex
     private let batchSize: Int
     /// Whether the state machine has metrics of its own.
     private let hasMetrics: Bool
@@ -35,13 +39,16 @@ final class ApplyQueue {
     @exclusivity(unchecked) private var isBehind = false
 
     init<Machine: StateMachine>(
-        _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter, tracer: RaftTracer
+        _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter, store: StateStore?,
+        tracer: RaftTracer
     ) {
         let (environment, mailbox) = (host.environment, host.mailbox)
         self.mailbox = mailbox
         gate = ReadGate(environment: environment)
         streams = StreamHub(for: Machine.self, on: host)
-        ownQueue = machine.isInline ? nil : environment.makeQueue(for: .machine)
+        ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
+        readers = store.map { _ in ReaderPool(in: environment, limit: engine.options.inboxCalls) }
+        storedAtStart = store?.committed.last.index ?? .zero
         batchSize = engine.options.applyBatch
         hasMetrics = !machine.metrics.isEmpty
         dueThrough = engine.log.base.index
@@ -50,8 +57,7 @@ final class ApplyQueue {
             machine: machine, applied: engine.appliedIndex, serialQueue: ownQueue ?? environment.driverQueue,
             isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
             gate: gate, gauge: gauge, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
-            crashes: crashes, streams: streams,
-            logEnd: engine.isVoter ? engine.log.damage?.lastIndex ?? engine.log.last.index : nil,
+            crashes: crashes, streams: streams, store: store, readers: readers,
             clock: { environment.now().rawValue }, tracer: tracer, report: { mailbox.post($0) })
     }
 
@@ -153,6 +159,15 @@ final class ApplyQueue {
         submit(.timer(at: engine.logTime(at: now), engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }
 
-    /// Ends the queue of the state machine. Any thread may call this.
-    func stop() { ownQueue?.stop() }
+    /// Lets the applier go on after `delay` nanoseconds.
+    func resume(after delay: UInt64, on host: NodeHost) {
+        let job = ClosureJob { [mailbox] in mailbox.post(.apply(.goOn)) }
+        host.environment.driverQueue.schedule(job, at: host.environment.now() + delay)
+    }
+
+    /// Ends the queues of the state machine. Any thread may call this.
+    func stop() {
+        ownQueue?.stop()
+        readers?.stop()
+    }
 }

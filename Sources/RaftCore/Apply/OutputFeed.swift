@@ -49,6 +49,9 @@ package final class OutputFeed<Output: Sendable>: Sendable {
 
     package func collect(_ output: Output, at index: LogIndex) { collected.append(.output(output, at: index)) }
 
+    /// Forgets the collected outputs, because their batch is undone.
+    package func discard() { collected = [] }
+
     /// Passes the collected outputs to the readers.
     package func publish() {
         guard !collected.isEmpty else { return }

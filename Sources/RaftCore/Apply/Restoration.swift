@@ -3,6 +3,8 @@ class Restoration: @unchecked Sendable {
     // Unchecked, because only one queue at a time uses it: the applier's before and after, the builder's in between.
     let snapshot: Snapshot
     private(set) var sessions = SessionTable()
+    /// The error of a state on disk that may be able to install the snapshot later.
+    fileprivate(set) var temporaryError: (any Error)?
     private let crashes: CrashCounter
     init(_ snapshot: Snapshot, _ crashes: CrashCounter) {
         self.snapshot = snapshot
@@ -43,4 +45,24 @@ final class MachineRestoration<Machine: StateMachine>: Restoration, @unchecked S
     }
 
     override func release() { machine = nil }
+}
+
+/// A restoration of a state on disk, which is replaced in place.
+final class StoreRestoration: Restoration, @unchecked Sendable {
+    // Unchecked for the same reason as its superclass.
+    private let store: StateStore
+
+    init(_ snapshot: Snapshot, _ store: StateStore, crashes: CrashCounter) {
+        self.store = store
+        super.init(snapshot, crashes)
+    }
+
+    fileprivate override func restore(from source: SnapshotSource) throws {
+        do {
+            try store.install(source, as: FrameworkState(at: snapshot, sessions))
+        } catch {
+            if error.isTemporary { temporaryError = error }
+            throw error
+        }
+    }
 }

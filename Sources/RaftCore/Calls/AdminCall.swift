@@ -57,9 +57,11 @@ package struct AdminCall: Sendable {
     }
 
     package static func snapshot(
-        compacts: Bool, _ completion: @escaping Completion<(snapshot: Snapshot, purged: LogIndex)>
+        compacts: Bool, needsBody: Bool = false,
+        _ completion: @escaping Completion<(snapshot: Snapshot, purged: LogIndex)>
     ) -> Self {
-        Self(.snapshotFailed, input: { .snapshotRequested($0, compacts: compacts) }, completion: completion) {
+        let input = { @Sendable id in Input.snapshotRequested(id, compacts: compacts, needsBody: needsBody) }
+        return Self(.snapshotFailed, input: input, completion: completion) {
             if case .snapshotTaken(let snapshot, let purged) = $0 { (snapshot, purged) } else { nil }
         }
     }

@@ -18,6 +18,7 @@ extension Driver {
             case .call(let id, let call): if calls.admit(call, as: id) { begin(call.input(id)) }
             case .callFailed(let id, let reason): calls.end(id, with: .failed(reason), engine, at: now)
             case .apply(let request): applyQueue.submit(request, &engine)
+            case .applyLater(let delay, _): applyQueue.resume(after: delay, on: host)
             case .entryMissing(let index): try snapshots.expectCover(of: index, engine)
             case .unproven(let read):
                 if let input = calls.admit(read, as: .linearizable, &engine, at: now) { step(input) }

@@ -45,15 +45,14 @@ package final class Driver: Job, @unchecked Sendable {
 
     init(
         _ machine: some StateMachine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter,
-        tracer: RaftTracer,
-        onFailure: @escaping @Sendable (RaftError) -> Void
+        store: StateStore? = nil, tracer: RaftTracer, onFailure: @escaping @Sendable (RaftError) -> Void
     ) {
         self.engine = engine
         self.host = host
         self.onFailure = onFailure
         mailbox = host.mailbox
         observer = Observer(engine, on: host, tracer: tracer)
-        applyQueue = ApplyQueue(machine, engine, on: host, crashes: crashes, tracer: tracer)
+        applyQueue = ApplyQueue(machine, engine, on: host, crashes: crashes, store: store, tracer: tracer)
         snapshots = SnapshotService(of: engine.group, on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)
         now = host.environment.now()

@@ -14,6 +14,8 @@ enum Mail: Sendable {
     indirect case callFailed(CallID, String)
     /// A request for the applier, from the worker that restores snapshots.
     indirect case apply(ApplyRequest)
+    /// The applier needs `goOn` after this number of nanoseconds, because its disk has this problem.
+    indirect case applyLater(UInt64, String)
     /// The applier needs this entry, which is not in the log any more.
     case entryMissing(LogIndex)
     /// This read could not run. Either the lease has ended, so that a quorum must confirm the read (rule R4), or the

@@ -61,8 +61,8 @@ package enum Input: Sendable {
     /// A snapshot body from the leader could not be written, or is damaged. The text gives the reason.
     indirect case snapshotNotReceived(SnapshotID, String)
     /// A call asks for a snapshot of everything applied so far. If `compacts` is true, the log keeps no entries that
-    /// the snapshot covers.
-    case snapshotRequested(CallID, compacts: Bool)
+    /// the snapshot covers. If `needsBody` is true, a state on disk is copied.
+    case snapshotRequested(CallID, compacts: Bool, needsBody: Bool = false)
     case readRequested(ReadID, ReadKind = .linearizable)
     /// A call asks to form a cluster of exactly these members (rule M9).
     case bootstrapRequested(CallID, [FormationMember])

@@ -63,4 +63,6 @@ package struct MachineRelease: Sendable {
 /// A state machine that passes everything on to another state machine, whose type is known only at run time.
 package protocol MachineWrapper {
     var release: MachineRelease { get }
+    /// The wrapped state machine if it keeps its state on disk.
+    var wrappedStore: (any StoredStateMachine)? { get }
 }

@@ -64,6 +64,8 @@ package enum QueuePurpose: Hashable, Sendable {
     case mark
     /// A slow state machine.
     case machine
+    /// Reads of a state on disk. There are several such queues.
+    case read
     /// Writing, reading and restoring snapshots, which may take minutes.
     case snapshot
 }

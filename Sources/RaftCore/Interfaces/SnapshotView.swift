@@ -9,6 +9,15 @@ public protocol SnapshotView: Sendable {
     /// Equal states should give equal bytes on all nodes. A new leader can then continue the transfer of the former
     /// leader.
     func write(to sink: SnapshotSink) throws
+
+    /// Writes the bytes from which the digest of the state is computed, to compare members. Default: the snapshot.
+    ///
+    /// Equal states must give equal bytes on all nodes, also after a restore, and whatever the sizes of batches were.
+    func writeForDigest(to sink: SnapshotSink) throws
+}
+
+extension SnapshotView {
+    public func writeForDigest(to sink: SnapshotSink) throws { try write(to: sink) }
 }
 
 /// Receives the bytes of a snapshot. After an error every further call fails too, so that an incomplete body is never

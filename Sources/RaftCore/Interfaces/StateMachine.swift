@@ -32,6 +32,8 @@ public protocol StateMachine: Sendable {
     associatedtype Query: Sendable = Never
     /// The type of the answer to a query.
     associatedtype Answer: Sendable = Never
+    /// The type that the closure of a read gets. Default: a copy of the state machine itself.
+    associatedtype Reader = Self
 
     /// Applies the next committed command and returns its output.
     ///
@@ -47,6 +49,11 @@ public protocol StateMachine: Sendable {
     ///
     /// - Throws: any error, to refuse the query. Only the caller of the query is affected.
     func answer(_ query: Query) throws -> Answer
+
+    /// Passes the present state to `body`, for a read. Default: passes `self`.
+    ///
+    /// A ``StoredStateMachine`` passes something that shows its last commit until `body` returns (rule C13).
+    func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value
 
     /// Returns whether the answer to a query may take more than about a millisecond. Default: false.
     ///
@@ -145,7 +152,7 @@ public protocol StateMachine: Sendable {
     ///
     /// Later commands of the old cluster may be lost, although clients have seen their results. Change here what must
     /// not repeat, such as numbers that the state machine gives out. It is called once, on one host, and every member
-    /// gets the result as its first snapshot. It is not called for a state machine that keeps its state on disk.
+    /// gets the result as its first snapshot. A ``StoredStateMachine`` gets it within a transaction.
     /// - Parameter wallClock: The time since 1970 on that host.
     mutating func beginNewCluster(at wallClock: Duration)
 
@@ -243,6 +250,11 @@ extension StateMachine {
         try Self.encodeAnswer(self.answer(decoded), into: &answer)
         return true
     }
+}
+
+extension StateMachine where Reader == Self {
+    @inlinable
+    public func withReader<Value>(_ body: (Self) throws -> Value) throws -> Value { try body(self) }
 }
 
 extension StateMachine where Query == Never {

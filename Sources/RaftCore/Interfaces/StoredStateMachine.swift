@@ -1,61 +1,83 @@
-public import RaftMembership
-
-/// A state machine that keeps its state on disk, together with the position up to which it has applied the log (rule
-/// C5).
+/// A state machine that keeps its state on disk, in transactions (rules C5, C13 to C15, S11).
 ///
 /// A plain state machine lives in memory: at each start it is restored from the newest snapshot, and the rest of the
-/// log is applied again. A durable state machine continues where its last transaction ended.
+/// log is applied again. A stored one continues after its last commit. It is its own snapshot, and needs no sync for a
+/// write, because the node keeps the log until it has called ``sync()``.
 ///
-/// The node stops if the database belongs to another cluster than its log, unless a snapshot replaces the state first.
-public protocol DurableStateMachine: StateMachine {
-    /// Returns what the last transaction wrote; `DurableState.initial` for a new state machine. Called once, before
-    /// anything else.
-    ///
-    /// Return nil if the state machine is in memory after all, for example because of a setting. It is then treated as
-    /// a plain state machine.
-    /// - Throws: any error if the state cannot be read. The node then stops.
-    func recoverDurableState() throws -> DurableState?
+/// `advance(to:)` and `apply(_:)` work within the transaction of a batch, which the first of these calls begins.
+/// Batches end at different entries on each node, so no result may depend on where one ends.
+///
+/// | calls | thread |
+/// |---|---|
+/// | `withReader(_:)`, `answer(_:)`, `stream(_:after:)` | up to 16 threads that may block, beside all other calls |
+/// | the methods of a ``SnapshotView`` | threads that may block, beside all other calls |
+/// | all others | one call at a time, on threads that may block |
+///
+/// The calls of the first row must see whole commits only, so `answer` uses ``StateMachine/withReader(_:)``. Streams
+/// are asked again after each commit. ``StateMachine/snapshot()`` is called between two transactions, and its view must
+/// keep that state while later ones commit. `restore(from:)` and `changedKeys(after:)` are not used.
+///
+/// Throw a ``StorageError`` with the code `full` or `locked` if the same call may succeed later. The node then calls
+/// ``rollback()``, and tries the batch again.
+public protocol StoredStateMachine: StateMachine, AnyObject {
+    /// Opens or creates the state, and returns all records of the last commit, in any order. Called once, first.
+    /// - Throws: any error if the state cannot be read. The node does not start then.
+    func open() throws -> [StateRecord]
 
-    /// Writes all changes since the last call, and `state`, in one transaction. After a crash either all of it is there
-    /// or nothing.
+    /// Ends the transaction, and stores `changes` in it. Readers then see it. It need not be synced, but a power cut
+    /// must leave the state of a whole commit.
+    /// - Parameter changes: The records that have changed. One with an empty value is deleted.
+    /// - Throws: `StorageError`. Unless its code is `full` or `locked`, the node stops (rule D2). At any other error
+    ///   the state machine halts before the batch.
+    func commit(_ changes: [StateRecord]) throws
+
+    /// Undoes everything since the last commit, also what is kept in memory. There may be no transaction.
+    func rollback()
+
+    /// Makes all commits so far survive a power cut. Called between two transactions.
+    /// - Throws: `StorageError`. Unless its code is `full` or `locked`, the node stops (rule D2).
+    func sync() throws
+
+    /// Replaces the whole state with that of a snapshot, and all records with `records`, as one commit.
     ///
-    /// Called after each batch of entries, and after the state machine was replaced by a restored copy.
-    /// - Throws: any error if the state cannot be written. The node then stops.
-    mutating func makeDurable(_ state: DurableState) throws
+    /// Called between two transactions. Read all of `source` first: its last read throws if the snapshot is damaged.
+    /// - Throws: any error; the former state must be unchanged then. The state machine halts (rule C11). If the code is
+    ///   `full` or `locked`, the node tries again.
+    func install(_ source: SnapshotSource, records: [StateRecord]) throws
+
+    /// Returns another state machine of this kind that has no state yet, and whose ``close()`` deletes its files.
+    ///
+    /// A recovery and a restore work on it, because they apply what the old cluster may never commit (rule C13). This
+    /// may be called without ``open()``.
+    func makeTemporary() throws -> Self
+
+    /// Closes the files. Readers and views may still be in use: they may finish or throw. Later ones throw.
+    func close()
 }
 
-/// The framework's data that a durable state machine stores with its own state (rule C5).
-public struct DurableState: Hashable, Sendable {
-    /// The last entry whose effects the state holds.
-    public var applied: LogIndex
-    /// The framework's own record, which mainly describes client sessions. The state machine stores the bytes
-    /// unchanged.
-    public var record: [UInt8]
+/// A piece of the framework's own state, which a ``StoredStateMachine`` stores unchanged in its transactions (rule C5).
+///
+/// The records hold the last applied entry, the cluster, the version in use, and the client sessions.
+public struct StateRecord: Hashable, Sendable {
+    /// The primary key of the record.
+    public var key: Int64
+    /// The content; empty for a record that is deleted.
+    public var value: [UInt8]
 
-    public init(applied: LogIndex, record: [UInt8]) {
-        self.applied = applied
-        self.record = record
+    public init(key: Int64, value: [UInt8]) {
+        self.key = key
+        self.value = value
     }
-
-    /// The state of a state machine to which nothing was applied.
-    public static let initial = DurableState(applied: .zero, record: [])
 }
 
 extension StateMachine {
-    /// Makes a durable state machine write its state. Does nothing for any other state machine.
-    package mutating func makeDurableIfPossible(_ state: DurableState) throws {
-        try (Self.self as? any DurableStateMachine.Type)?.makeDurable(&self, state)
+    /// The state machine itself, or the one that it wraps, if that keeps its state on disk.
+    package var stored: (any StoredStateMachine)? {
+        (self as? any MachineWrapper)?.wrappedStore ?? self as? any StoredStateMachine
     }
 }
 
-extension DurableStateMachine {
-    /// Calls `makeDurable` on a state machine whose type is known only at run time.
-    ///
-    /// Works on the state machine in place: a copy would share its storage, and the state machine would have to copy
-    /// what it changes.
-    fileprivate static func makeDurable(_ machine: inout some StateMachine, _ state: DurableState) throws {
-        try withUnsafeMutablePointer(to: &machine) {
-            try $0.withMemoryRebound(to: Self.self, capacity: 1) { try $0.pointee.makeDurable(state) }
-        }
-    }
+extension Error {
+    /// Whether a stored state machine may succeed if the same call is made later.
+    var isTemporary: Bool { (self as? StorageError).map { $0.code == .full || $0.code == .locked } ?? false }
 }

@@ -60,8 +60,8 @@ extension EntryBatch {
 
 extension Snapshot {
     /// Whether this is a witness's snapshot, with position and configuration only. The body of any other snapshot has a
-    /// header and is therefore never empty.
-    package var isWithoutBody: Bool { size == 0 }
+    /// header and is therefore never empty, unless the state machine holds it.
+    package var isWithoutBody: Bool { size == 0 && !isInState }
 
     /// Returns this snapshot without its body, as a witness keeps it.
     func withoutBody() -> Snapshot { Snapshot(last: last, cluster: cluster, configuration: configuration) }

@@ -6,8 +6,8 @@ public import RaftMembership
 /// them. A new leader can therefore continue a transfer that another one began.
 ///
 /// Encoded little-endian: version (4 bytes, 1), CRC-32C of the rest (4), term and index of the last entry covered (8,
-/// 8), size of the body (8), CRC-32C of the body (4), reserved (4, zero), term and index of the configuration (8, 8),
-/// the configuration as in an entry (4-byte length and `MembershipCodec`).
+/// 8), size of the body (8), CRC-32C of the body (4), kind (4: 1 if ``isInState``, else 0), term and index of the
+/// configuration (8, 8), the configuration as in an entry (4-byte length and `MembershipCodec`).
 public struct Snapshot: Hashable, Sendable {
     /// The last entry that the snapshot covers: lastIncludedIndex and lastIncludedTerm.
     public var last: LogID
@@ -19,6 +19,8 @@ public struct Snapshot: Hashable, Sendable {
     public var size: UInt64
     /// The CRC-32C of the body.
     public var checksum: UInt32
+    /// Whether the state machine's own files hold this position or a later one. The body is empty then (rule S11).
+    public package(set) var isInState = false
 
     public init(
         last: LogID, cluster: ClusterID, configuration: LoggedMembership, size: UInt64 = 0, checksum: UInt32 = 0
@@ -42,7 +44,7 @@ public struct Snapshot: Hashable, Sendable {
         writer.write(last.index.rawValue)
         writer.write(size)
         writer.write(checksum)
-        writer.write(UInt32(0))
+        writer.write(UInt32(isInState ? 1 : 0))
         writer.write(configuration.id.term.rawValue)
         writer.write(configuration.id.index.rawValue)
         writer.writeBlock(payload)
@@ -63,7 +65,9 @@ public struct Snapshot: Hashable, Sendable {
             last = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
             size = try reader.readBounded()
             self.checksum = try reader.read()
-            _ = try reader.read(UInt32.self)
+            let kind: UInt32 = try reader.read()
+            guard kind == 0 || kind == 1 && size == 0 else { throw WireError.outOfBounds(reader.offset) }
+            isInState = kind == 1
             let id = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
             let length = Int(try reader.read(UInt32.self))
             let payload = try MembershipCodec.decode(try reader.readRaw(length))

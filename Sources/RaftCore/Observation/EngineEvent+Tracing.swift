@@ -148,7 +148,10 @@ extension EngineEvent {
             tracer.error(
                 .machineHalted,
                 "the state machine of node \(own) has halted before entry \(halt.index): \(halt.reason); the node "
-                    + "still votes and stores entries; to continue, start a program that can apply the entry",
+                    + "still votes and stores entries; "
+                    + (halt.isTemporary
+                        ? "it resumes when the write succeeds"
+                        : "to continue, start a program that can apply the entry"),
                 fields: [.index(halt.index.rawValue), .reason(halt.reason)])
         case .machineResumed(let index):
             tracer.notice(

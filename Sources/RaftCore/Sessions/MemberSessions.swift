@@ -51,10 +51,14 @@ struct MemberSessions: Sendable {
     /// In the order of the members' ids.
     private var sessions: [Session] = []
 
+    /// Whether a state on disk must write these sessions again. It resets this.
+    var hasChanged = false
+
     var isEmpty: Bool { sessions.isEmpty }
 
     /// Decides whether to execute a command, and drops the results that the member no longer needs.
     mutating func begin(_ call: ForwardedCall) -> SessionVerdict {
+        hasChanged = true
         let place = place(of: call.run.member.id)
         if place == sessions.count || sessions[place].run.member.id != call.run.member.id {
             sessions.insert(Session(run: call.run), at: place)
@@ -86,6 +90,7 @@ struct MemberSessions: Sendable {
         for place in sessions.indices where membership.slot(of: sessions[place].run.member) == nil {
             guard let last = sessions[place].window.results.last else { continue }
             sessions[place].window.dropResults(below: last.serial + 1)
+            hasChanged = true
         }
     }
 

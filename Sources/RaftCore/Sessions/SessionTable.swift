@@ -14,6 +14,8 @@ package struct SessionTable: Sendable {
         /// The indices of the neighbours in the order of last use; zero at the ends.
         var older = LogIndex.zero
         var newer = LogIndex.zero
+        /// A number that grows in that order. It differs between nodes.
+        var rank: UInt64 = 0
     }
 
     package private(set) var limits = SessionLimits()
@@ -26,6 +28,9 @@ package struct SessionTable: Sendable {
     var members = MemberSessions()
     private var oldest = LogIndex.zero
     private var newest = LogIndex.zero
+    private var lastRank: UInt64 = 0
+    /// The client sessions that have changed since `takeChangedRecords`; nil if no state on disk needs to know.
+    private var changed: [LogIndex]?
 
     package init() {}
 
@@ -63,6 +68,7 @@ package struct SessionTable: Sendable {
         }
         sessions[index] = Session(nonce: nonce, lastUsed: time)
         link(index)
+        changed?.append(index)
         return expired
     }
 
@@ -80,6 +86,7 @@ package struct SessionTable: Sendable {
             link(index)
         }
         sessions[index]?.lastUsed = time
+        changed?.append(index)
         changeWindow(of: index) { $0.dropResults(below: call.lowestUnanswered) }
         guard let window = sessions[index]?.window else { return .refused(.expired) }
         let verdict = window.verdict(on: call.serial)
@@ -121,6 +128,8 @@ package struct SessionTable: Sendable {
     // MARK: The order of last use
 
     private mutating func link(_ index: LogIndex) {
+        lastRank += 1
+        sessions[index]?.rank = lastRank
         sessions[index]?.older = newest
         sessions[index]?.newer = .zero
         sessions[newest]?.newer = index
@@ -138,10 +147,11 @@ package struct SessionTable: Sendable {
         unlink(index)
         memory -= sessions[index]?.window.memory ?? 0
         sessions[index] = nil
+        changed?.append(index)
     }
 }
 
-// The record of client sessions, in a snapshot and in a durable state machine:
+// The record of client sessions, in a snapshot:
 //
 // - version (4, 1); limits: timeout (8), sessions (4), results (4), bytes of results (4); the leaders' time (8)
 // - number of sessions (4), then each session, the least recently used first: index (8), number (8), last use (8),
@@ -205,5 +215,81 @@ extension SessionTable {
         }
         members = try MemberSessions(from: &reader)
         try reader.finish()
+    }
+}
+
+// The records of client sessions in a state on disk, where a commit writes only those that have changed (rule C5):
+//
+// - the head, which `StateStore` includes in its own record: the limits and the leaders' time, as in a snapshot
+// - for each session, with its index as the key: rank (8), number (8), last use (8), and its `ResultWindow`
+// - with key -1: the sessions of members
+extension SessionTable {
+    private static let membersKey: Int64 = -1
+
+    /// Begins to keep track of the changes for `takeChangedRecords`.
+    mutating func recordChanges() { changed = [] }
+
+    func encodeHead(to writer: inout ByteWriter) {
+        limits.encode(to: &writer)
+        writer.write(time)
+    }
+
+    var allRecords: [StateRecord] { sessions.keys.sorted().map(record) + [membersRecord] }
+
+    mutating func takeChangedRecords() -> [StateRecord] {
+        var records: [StateRecord] = []
+        for index in changed?.sorted() ?? [] where records.last?.key != Int64(index.rawValue) {
+            records.append(record(of: index))
+        }
+        if members.hasChanged { records.append(membersRecord) }
+        (changed, members.hasChanged) = ([], false)
+        return records
+    }
+
+    private func record(of index: LogIndex) -> StateRecord {
+        var writer = ByteWriter(capacity: 96)
+        if let session = sessions[index] {
+            writer.write(session.rank)
+            writer.write(session.nonce)
+            writer.write(session.lastUsed)
+            session.window.encode(to: &writer)
+        }
+        return StateRecord(key: Int64(index.rawValue), value: writer.bytes)
+    }
+
+    private var membersRecord: StateRecord {
+        var writer = ByteWriter(capacity: 96)
+        members.encode(to: &writer)
+        return StateRecord(key: Self.membersKey, value: writer.bytes)
+    }
+
+    init(head: inout ByteReader, records: [StateRecord]) throws {
+        self.init()
+        limits = try SessionLimits(from: &head)
+        time = try head.readBounded()
+        var found: [(index: LogIndex, session: Session)] = []
+        for record in records {
+            try record.value.withUnsafeBytes { bytes in
+                var reader = ByteReader(bytes)
+                if record.key == Self.membersKey {
+                    members = try MemberSessions(from: &reader)
+                } else {
+                    let rank = try reader.readBounded()
+                    let session = Session(
+                        nonce: try reader.read(), lastUsed: try reader.readBounded(),
+                        window: try ResultWindow(from: &reader), rank: rank)
+                    guard record.key > 0, rank > 0, session.lastUsed <= time else { throw WireError.outOfBounds(0) }
+                    found.append((LogIndex(UInt64(record.key)), session))
+                }
+                try reader.finish()
+            }
+        }
+        for (index, session) in found.sorted(by: { $0.session.rank < $1.session.rank }) {
+            sessions[index] = session
+            memory += session.window.memory
+            lastRank = session.rank - 1
+            link(index)
+        }
+        recordChanges()
     }
 }

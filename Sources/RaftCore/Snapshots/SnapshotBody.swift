@@ -58,6 +58,8 @@ package enum SnapshotBody {
                 let bytes = try reader.read(at: offset, count: count)
                 offset += UInt64(bytes.count)
                 found = bytes.withUnsafeBytes { checksum(found, $0) }
+                // A state on disk must learn of damage before it commits.
+                guard offset < snapshot.size || found == snapshot.checksum else { throw snapshot.damaged }
                 return bytes
             }
             guard try source.read(UInt32.self) == magic else {

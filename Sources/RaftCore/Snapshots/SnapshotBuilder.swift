@@ -29,9 +29,8 @@ final class SnapshotBuilder: Sendable {
 
     /// Writes a snapshot of `view`. The applier calls this on its own queue.
     func take(_ order: UInt64, _ snapshot: Snapshot, from view: StateView) {
-        // After a start, a state machine that stores its applied index itself may be ahead of the known commit index
-        // (rule C5). If its state were saved with another index, a node that restores it would apply entries twice, or
-        // never.
+        // After a start, a state on disk may be ahead of the entries that were ordered (rule C5). If it were saved with
+        // another index, a node that restores it would apply entries twice, or never.
         guard view.applied == snapshot.last.index else {
             let positions = "is at entry \(view.applied), but the snapshot was requested for entry \(snapshot.last)"
             return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): try again"))))
@@ -43,7 +42,7 @@ final class SnapshotBuilder: Sendable {
         }
     }
 
-    /// Writes the snapshot of a witness: a file without state. Any thread may call this.
+    /// Writes an empty body, for a witness or for a state on disk. Any thread may call this.
     func takePosition(_ order: UInt64, _ snapshot: Snapshot) {
         write(order, snapshot) { writer in
             try writer.finish(as: snapshot)
@@ -100,6 +99,7 @@ final class SnapshotBuilder: Sendable {
                     }
                     report(.apply(.restored(restoration) { [self] in release($0) }))
                 } catch {
+                    if let cause = restoration.temporaryError { return report(.apply(.notStored(snapshot, cause))) }
                     guard isIntact(snapshot, reader) else { return report(.failure(.notRestored(snapshot, error))) }
                     report(.apply(.unreadable(snapshot, "\(error)")))
                 }

@@ -41,6 +41,12 @@ final class SnapshotService {
             mailbox.post(.input(.snapshotTaken(order, $0)))
         }
         guard let builder else { return report(.impossible(Self.noStore)) }
+        guard !snapshot.isInState else {
+            let request = ApplyRequest.sync(through: snapshot.last.index) { failure in
+                if let failure { report(.failed(failure)) } else { builder.takePosition(order, snapshot) }
+            }
+            return applyQueue.submit(request, &engine)
+        }
         let isWitness = engine.isWitness
         let request = ApplyRequest.view { result in
             // A witness has no state, so its snapshot contains only a position (rule X2). It waits for its turn in the
@@ -69,7 +75,10 @@ final class SnapshotService {
             throw NodeFailure("the log begins after entry \(snapshot.last), and \(Self.noStore)", as: .nodeFenced)
         }
         applyQueue.skip(through: snapshot.last.index)
-        guard !snapshot.isWithoutBody else { return applyQueue.submit(.restore(snapshot) { _ in }, &engine) }
+        // At the start, a state on disk may have this position. Nothing has looked at the body then.
+        guard snapshot.size > 0, snapshot.last.index > applyQueue.storedAtStart else {
+            return applyQueue.submit(.restore(snapshot) { _ in }, &engine)
+        }
         do {
             // Open the snapshot now, before a newer one can replace it.
             let reader = try store.open(snapshot.id, of: group)

@@ -1,13 +1,12 @@
 package import RaftMembership
-import Synchronization
 
 /// Turns the data of one stopped node into a new cluster with this node as its only member (rule Q1). Use it when a
 /// quorum is lost for good, or to restore a backup. `RaftRecovery` is its public interface.
 ///
 /// The new cluster has a new identity and the node a new incarnation, so that members of the old cluster do not talk to
-/// it. The new log begins with a snapshot. It contains old entries only if a durable state machine has not applied them
-/// yet. Position, configuration, identity and log change in one commit.
-/// After a crash the data belongs either to the old cluster or to the new one, and both can start.
+/// it. The new log begins with a snapshot. A state on disk is not changed: the next start installs that snapshot over
+/// it (rule C13). Position, configuration, identity and log change in one commit. After a crash the data belongs either
+/// to the old cluster or to the new one, and both can start.
 ///
 /// The storage is open in this process from `init` to `close`. Calls block as long as the disk and the state machine
 /// do. Make one call at a time.
@@ -79,7 +78,8 @@ package final class ClusterRecovery {
     /// Starts a new cluster with everything that this node has. That includes uncommitted entries, because some of them
     /// may have been acknowledged.
     /// - Parameters:
-    ///   - machine: The state machine in its initial state. All entries are applied to it, unless it is durable.
+    ///   - machine: The state machine in its initial state. All entries are applied to it, or to a copy of its state
+    ///     on disk.
     ///   - acceptingDamage: Whether to continue if entries are damaged or commits are lost. Only the entries before
     ///     the first such place are then used.
     /// - Returns: The first snapshot of the new cluster.
@@ -88,7 +88,7 @@ package final class ClusterRecovery {
     package func recover(
         _ machine: some StateMachine, as beginning: Beginning, acceptingDamage: Bool = false
     ) throws -> Snapshot {
-        guard let hard = found.hardState, hard.cluster != nil, let before = configuration?.membership, !before.isEmpty
+        guard let hard = found.hardState, hard.cluster != nil, var before = configuration?.membership, !before.isEmpty
         else {
             throw StorageError(
                 .misuse, "node \(node) never belonged to a cluster: there is nothing to recover; form a cluster")
@@ -102,51 +102,25 @@ package final class ClusterRecovery {
             throw StorageError(.damaged, found.fault ?? "entries from \(damage.firstIndex) on are damaged")
         }
         if let reason = found.lostCommits, !acceptingDamage { throw StorageError(.damaged, reason) }
-        let (state, applied) = try latestState(of: machine, at: beginning.wallClock)
+        if let mismatch = before.versions.mismatch(with: MachineRelease(of: machine).versions, of: "this node") {
+            throw StorageError(.foreign, mismatch)
+        }
+        let start = try startingPoint(for: machine.stored)
         // The new position is also after the damaged entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
         // possible one (rule V15).
         let end = LogID(
-            term: max(found.terms.last.term, found.damage?.lastTerm ?? .zero),
-            index: max(found.terms.last.index, found.damage?.lastIndex ?? .zero, applied))
-        var snapshot = try first(after: end, before, as: beginning)
-        var changes: [StorageBatch] = []
-        if applied < found.terms.last.index {
-            (snapshot, changes) = try keepEntries(after: applied, in: snapshot)
+            term: max(found.terms.last.term, found.damage?.lastTerm ?? .zero, start?.last.term ?? .zero),
+            index: max(found.terms.last.index, found.damage?.lastIndex ?? .zero, start?.last.index ?? .zero))
+        if let start, start.last.index > found.terms.last.index {
+            before.versions = start.configuration.membership.versions
         }
-        return try begin(snapshot, keeping: changes, startCounter: hard.startCounter) { writer in
-            switch state {
-            case .view(let view):
-                try SnapshotBody.write(
-                    view.machine, record: view.sessions.encode(), as: snapshot, to: writer, isCancelled: { false })
-            case .snapshot(let old): try copy(old, from: try body(of: old), as: snapshot, to: writer)
-            }
+        let snapshot = try first(after: end, before, as: beginning)
+        return try withWorkingCopy(of: machine) { work in
+            if let start { try work.restore(start, from: try body(of: start)) }
+            try work.apply(through: found.terms.last.index)
+            return try begin(snapshot, with: try work.view(beginningAt: beginning), startCounter: hard.startCounter)
         }
-    }
-
-    /// Moves the first snapshot back to `applied`, so that the new cluster applies the later entries when it starts.
-    /// - Returns: The snapshot, and the changes that make those entries part of the new cluster. Each configuration
-    ///   keeps only its versions (rule C10).
-    private func keepEntries(after applied: LogIndex, in first: Snapshot) throws -> (Snapshot, [StorageBatch]) {
-        func renewed(_ old: LoggedMembership) throws -> Membership {
-            let new = first.configuration.membership
-            return try Membership(
-                members: new.members, voters: [node], highestIncarnations: new.highestIncarnations,
-                versions: old.membership.versions)
-        }
-        guard let term = found.terms.term(at: applied),
-            let before = found.configurations.last(where: { $0.id.index <= applied }) ?? found.snapshot?.configuration
-        else { throw StorageError(.damaged, "the log has no entry \(applied), or no configuration before it") }
-        let position = LogID(term: term, index: applied)
-        var changes = [StorageBatch(group: .first, truncateAfter: found.terms.last.index)]
-        for old in found.configurations where old.id.index > applied {
-            var builder = EntryBatchBuilder(firstIndex: old.id.index)
-            let payload = ConfigurationPayload(cluster: first.cluster, membership: try renewed(old))
-            builder.append(.configuration, term: old.id.term, payload: MembershipCodec.encode(payload))
-            changes.append(StorageBatch(group: .first, repairs: builder.finish()))
-        }
-        let configuration = LoggedMembership(id: position, membership: try renewed(before))
-        return (Snapshot(last: position, cluster: first.cluster, configuration: configuration), changes)
     }
 
     /// Starts a new cluster with the state of a backup. The node must not have any history.
@@ -173,41 +147,11 @@ package final class ClusterRecovery {
             throw StorageError(.tooNew, obstacle)
         }
         let snapshot = try first(after: backup.last, backup.configuration.membership, as: beginning)
-        // The snapshot of a durable state machine may show only what it has stored, and nothing may be stored here.
-        let isDurable = try (machine as? any DurableStateMachine)?.recoverDurableState() != nil
-        var machine = machine
-        var sessions: [UInt8] = []
-        try SnapshotBody.readState(backup, from: body, isCancelled: { false }) { record, source in
-            _ = try SessionTable(record: record)
-            sessions = record
-            try machine.restore(from: source)
+        return try withWorkingCopy(of: machine) { work in
+            try work.restore(backup, from: body)
+            return try begin(
+                snapshot, with: try work.view(beginningAt: beginning), startCounter: hard?.startCounter ?? 0)
         }
-        if !isDurable { machine.beginNewCluster(at: beginning.wallClock) }
-        return try begin(snapshot, startCounter: hard?.startCounter ?? 0) { writer in
-            guard !isDurable, let view = try machine.snapshot() else {
-                return try copy(backup, from: body, as: snapshot, to: writer)
-            }
-            return try SnapshotBody.write(view, record: sessions, as: snapshot, to: writer, isCancelled: { false })
-        }
-    }
-
-    /// Writes the verified body of `old` as that of `snapshot`.
-    /// - Returns: `snapshot` with its size and checksum.
-    private func copy(
-        _ old: Snapshot, from body: any SnapshotReader, as snapshot: Snapshot, to writer: any SnapshotWriter
-    ) throws -> Snapshot {
-        var whole = snapshot
-        whole.size = old.size
-        whole.checksum = old.checksum
-        var offset: UInt64 = 0
-        while offset < old.size {
-            let bytes = try body.read(at: offset, count: Int(min(1 << 20, old.size - offset)))
-            guard !bytes.isEmpty else { throw old.damaged }
-            try bytes.withUnsafeBytes { try writer.append($0) }
-            offset += UInt64(bytes.count)
-        }
-        try writer.finish(as: whole)
-        return whole
     }
 
     // MARK: The beginning
@@ -244,28 +188,14 @@ package final class ClusterRecovery {
     /// Writes the snapshot's body, which is invalid until a commit names it; then makes one commit, and then updates
     /// the mark. Until that commit the old mark describes data that lacks something (rule M10). Afterwards the data has
     /// a later incarnation than the mark.
-    /// - Parameter changes: The changes for entries that stay after the snapshot; empty if none stay.
-    private func begin(
-        _ snapshot: Snapshot, keeping changes: [StorageBatch] = [], startCounter: UInt64,
-        _ write: (any SnapshotWriter) throws -> Snapshot
-    ) throws -> Snapshot {
-        guard let store = storage.snapshots else {
-            throw StorageError(.misuse, "this storage does not support snapshots, and a new cluster begins with one")
-        }
-        let writer = try store.create(for: .first)
-        let whole: Snapshot
-        do {
-            whole = try write(writer)
-        } catch {
-            writer.discard()
-            throw error
-        }
-        let last = changes.isEmpty ? whole.last : found.terms.last
+    private func begin(_ snapshot: Snapshot, with view: StateView, startCounter: UInt64) throws -> Snapshot {
+        let whole = try write(view.machine, view.sessions, as: snapshot)
+        let last = whole.last
         let hard = HardState(
             cluster: whole.cluster, member: whole.configuration.membership.members[0].member,
             startCounter: startCounter, term: last.term, commitHint: last.index)
-        let batch = StorageBatch(group: .first, snapshot: whole, purgeThrough: whole.last, hardState: hard)
-        try storage.commit(changes + [batch])
+        let batch = StorageBatch(group: .first, snapshot: whole, purgeThrough: last, hardState: hard)
+        try storage.commit([batch])
         do {
             try mark?.write(NodeMark(hard, last: last))
         } catch {
@@ -274,68 +204,66 @@ package final class ClusterRecovery {
         }
         return whole
     }
-}
 
-extension ClusterRecovery {
-    /// The source of the first state of a new cluster.
-    enum FirstState {
-        case view(StateView)
-        /// The node's own snapshot.
-        case snapshot(Snapshot)
+    /// Writes a body that no commit names yet.
+    private func write(_ view: any SnapshotView, _ sessions: SessionTable, as snapshot: Snapshot) throws -> Snapshot {
+        guard let writer = try storage.snapshots?.create(for: .first) else {
+            throw StorageError(.misuse, "this storage does not support snapshots, and a new cluster begins with one")
+        }
+        do {
+            return try SnapshotBody.write(view, record: sessions.encode(), as: snapshot, to: writer) { false }
+        } catch {
+            writer.discard()
+            throw error
+        }
     }
 
-    /// Returns the latest state that can be had without a change on disk, and the last entry whose effects it holds.
-    ///
-    /// A state machine in memory gets all entries, from the same applier as in a running node. A durable one gets none.
-    /// Its snapshot might lack what `makeDurable` has not stored, and nothing may be stored: some entries may not be
-    /// committed, and the old cluster may start again.
-    func latestState(
-        of machine: some StateMachine, at wallClock: Duration
-    ) throws -> (state: FirstState, applied: LogIndex) {
-        guard found.snapshot != nil || found.terms.base == .zero else {
-            throw StorageError(.misuse, "the log begins after \(found.terms.base), and there is no snapshot")
-        }
-        if let mismatch = configuration?.membership.versions.mismatch(
-            with: MachineRelease(of: machine).versions, of: "this node")
-        {
-            throw StorageError(.foreign, mismatch)
-        }
-        let outcome = Outcome()
-        let applier = MachineApplier(
-            machine: machine, applied: .zero, serialQueue: NoQueue(), isInline: true, storage: storage, group: .first,
-            report: { outcome.take($0) })
-        applier.recoverDurableState()
-        try outcome.check()
-        if applier.state.isDurable == true {
-            let cluster = found.hardState?.cluster
-            let isOwn = applier.state.cluster == cluster
-            if let snapshot = found.snapshot, !isOwn || applier.state.applied < snapshot.last.index {
-                return (.snapshot(snapshot), snapshot.last.index)
+    // MARK: The old state
+
+    /// Returns the snapshot after which the log is applied; nil to apply it from its first entry. For a state on disk
+    /// that is a copy of it, which the next commit or start removes.
+    private func startingPoint(for stored: (any StoredStateMachine)?) throws -> Snapshot? {
+        if let stored, let cluster = found.hardState?.cluster, var logged = configuration {
+            let store = try StateStore(opening: stored)
+            defer { store.close() }
+            let last = try store.position(for: found)
+            if let term = found.terms.term(at: last.index), term != last.term, last > .zero {
+                throw StorageError.otherLog(last, found: LogID(term: term, index: last.index))
             }
-            _ = applier.confirmState(in: cluster)
-        } else {
-            // A log that begins with its first entry needs no snapshot, which may be damaged.
-            if let snapshot = found.snapshot, found.terms.base != .zero {
-                try restore(snapshot, through: applier, outcome)
+            if last > .zero, last.index >= found.terms.base.index, let view = try stored.snapshot() {
+                let state = store.committed
+                logged.membership.versions.machine = state.version
+                return try write(
+                    view, state.sessions, as: Snapshot(last: last, cluster: cluster, configuration: logged))
             }
-            applier.submit(.apply(through: found.terms.last.index, entries: [], waiters: WaiterQueue()))
-            applier.run()
-            try outcome.check()
-            applier.machine.beginNewCluster(at: wallClock)
         }
-        try outcome.check()
-        applier.submit(.view { outcome.take($0) })
-        applier.run()
-        guard let view = try outcome.view() else {
+        // A log that begins with its first entry needs no snapshot, which may be damaged.
+        guard found.terms.base != .zero else { return nil }
+        guard let snapshot = found.snapshot, !snapshot.isInState else {
+            let lacking = found.snapshot == nil ? "there is no snapshot" : "the state machine's database ends earlier"
             throw StorageError(
-                .misuse, "this state machine does not support snapshots, and a new cluster begins with one")
+                .misuse,
+                "the log begins after \(found.terms.base), and \(lacking): recover another survivor, or restore a "
+                    + "backup"
+            )
         }
-        // The first entry is a configuration, which does not change the state.
-        return (.view(view), max(view.applied, 1))
+        return snapshot
+    }
+
+    /// Runs `body` with the state machine itself, or with a temporary one if its state is on disk.
+    private func withWorkingCopy(of machine: some StateMachine, _ body: (WorkingCopy) throws -> Snapshot) throws
+        -> Snapshot
+    {
+        guard let temporary = try machine.stored?.makeTemporary() else {
+            return try body(WorkingCopy(machine, store: nil, storage))
+        }
+        let store = try StateStore(opening: temporary)
+        defer { store.close() }
+        return try body(WorkingCopy(temporary, store: store, storage))
     }
 
     /// Opens and verifies the body of the node's snapshot, for a state that cannot be computed without it.
-    func body(of snapshot: Snapshot) throws -> any SnapshotReader {
+    private func body(of snapshot: Snapshot) throws -> any SnapshotReader {
         do {
             guard let reader = try storage.snapshots?.open(snapshot.id, of: .first) else { throw snapshot.damaged }
             try snapshot.verify(reader)
@@ -347,56 +275,4 @@ extension ClusterRecovery {
                     + "snapshot file back, recover another survivor, or restore a backup")
         }
     }
-
-    private func restore(_ snapshot: Snapshot, through applier: any Applier, _ outcome: Outcome) throws {
-        applier.submit(.restore(snapshot) { outcome.take($0) })
-        applier.run()
-        try outcome.check()
-        guard let restoration = outcome.restoration else { return }
-        try SnapshotBody.readState(snapshot, from: try body(of: snapshot), isCancelled: { false }) {
-            try restoration.restore($0, from: $1)
-        }
-        applier.submit(.restored(restoration) { $0.release() })
-        applier.run()
-    }
-}
-
-/// Collects the results of an applier that is run without a driver.
-private final class Outcome: Sendable {
-    private struct State {
-        var failure: StorageError?
-        var view: Result<StateView?, any Error> = .success(nil)
-        var restoration: Restoration?
-    }
-
-    private let state = Mutex(State())
-
-    func take(_ report: Mail) {
-        switch report {
-        case .entryMissing(let index):
-            state.withLock { $0.failure = StorageError(.damaged, "log entry \(index) is missing") }
-        case .input(.machineHalted(let halt)):
-            let message = "the state machine cannot apply entry \(halt.index): \(halt.reason)"
-            state.withLock { $0.failure = StorageError(.io, message) }
-        case .failure(let failure): state.withLock { $0.failure = StorageError(.io, failure.reason) }
-        default: break
-        }
-    }
-
-    func take(_ view: Result<StateView?, any Error>) { state.withLock { $0.view = view } }
-
-    func take(_ restoration: Restoration) { state.withLock { $0.restoration = restoration } }
-
-    func check() throws {
-        if let failure = state.withLock({ $0.failure }) { throw failure }
-    }
-
-    func view() throws -> StateView? { try state.withLock { $0.view }.get() }
-
-    var restoration: Restoration? { state.withLock { $0.restoration } }
-}
-
-/// A queue that runs nothing, for an applier whose caller runs it.
-private struct NoQueue: SerialQueue {
-    func schedule(_ job: any Job) {}
 }

@@ -11,6 +11,8 @@ package struct NodeStartup: Sendable {
     package var liveness = LivenessCounters()
     /// The versions of this program, with the name of its state machine.
     var versions = Versions.first
+    /// The state machine, if it keeps its state on disk. It is opened with the storage.
+    package var stored: (any StoredStateMachine)?
 
     /// Creates the inputs for a start.
     /// - Parameter clusterName: The operator's name for the cluster.
@@ -26,6 +28,7 @@ package struct NodeStartup: Sendable {
         var hardState: HardState
         package var recovered: RecoveredGroup
         var crashes: CrashCounter
+        var store: StateStore?
     }
 
     /// Opens the storage on its own queue, so that the caller's thread does not wait for a disk.
@@ -60,10 +63,18 @@ package struct NodeStartup: Sendable {
 
     /// Returns the recovered data, without its snapshot if the body is damaged or unreadable. The leader then sends
     /// another one (rule D3).
+    /// - Parameter stored: The last entry of a state on disk. A snapshot up to there is not needed, and not read.
     static func checkSnapshot(
-        of recovered: RecoveredGroup, in storage: any LogStorage, _ progressed: () -> Void
+        of recovered: RecoveredGroup, in storage: any LogStorage, stored: LogIndex = .zero, _ progressed: () -> Void
     ) throws -> RecoveredGroup {
-        guard let snapshot = recovered.snapshot, let store = storage.snapshots else { return recovered }
+        guard let snapshot = recovered.snapshot, let store = storage.snapshots, snapshot.last.index > stored else {
+            return recovered
+        }
+        guard !snapshot.isInState else {
+            let found = stored == .zero ? "is empty" : "ends at entry \(stored)"
+            return recovered.losing(
+                snapshot, "the database of the state machine \(found), but it had entry \(snapshot.last.index)")
+        }
         do {
             try snapshot.verify(try store.open(snapshot.id, of: .first), progressed: progressed)
             return recovered
@@ -131,11 +142,12 @@ package struct NodeStartup: Sendable {
             fields: [.reason(reason)])
     }
 
-    static func close(_ storage: any LogStorage, on serialQueue: any SerialQueue) async {
+    static func close(_ opened: Opened, on serialQueue: any SerialQueue) async {
         await withCheckedContinuation { continuation in
             serialQueue.schedule(
                 ClosureJob {
-                    storage.close()
+                    opened.store?.close()
+                    opened.storage.close()
                     continuation.resume()
                 })
         }
@@ -167,11 +179,17 @@ package struct NodeStartup: Sendable {
     /// Opens the storage, checks it and counts the start. Blocks for as long as the disk does.
     package func open(_ provider: StorageProvider, in environment: any RuntimeEnvironment) throws -> Opened {
         let storage = try makeStorage(provider)
+        var store: StateStore?
         do {
-            let recovered = try Self.checkSnapshot(of: try storage.recover(.first), in: storage) {
+            var recovered = try storage.recover(.first)
+            store = try stored.map(StateStore.init(opening:))
+            let applied = try store?.position(for: recovered) ?? .zero
+            recovered = try Self.checkSnapshot(of: recovered, in: storage, stored: applied.index) {
                 liveness.recovered()
             }
             try Self.checkConsistency(recovered)
+            let isConfirmed = try recovered.confirm(stateAt: applied)
+            if !isConfirmed { store?.isUnconfirmed = true }
             let logged = recovered.configurations.last ?? recovered.snapshot?.configuration
             if let mismatch = logged?.membership.versions.mismatch(with: versions, of: "this node") {
                 throw StorageError(.foreign, mismatch)
@@ -186,6 +204,7 @@ package struct NodeStartup: Sendable {
             var hardState: HardState
             if let amnesia = recovered.amnesia {
                 hardState = try beginNewIncarnation(after: amnesia, recovered, environment)
+                (storage as? MarkedStorage)?.suspend()
             } else if let known = recovered.hardState {
                 guard known.member.id == node else {
                     throw StorageError(
@@ -202,6 +221,8 @@ package struct NodeStartup: Sendable {
                 hardState = HardState(member: Member(id: node, incarnation: incarnation))
             }
             hardState.startCounter += 1
+            // Only committed entries are applied, so the state may know of more than the hint (rule C14).
+            if isConfirmed { hardState.commitHint = max(hardState.commitHint, applied.index) }
             // The promise must be durable before it is given (rule R6).
             hardState.largestPromise = max(hardState.largestPromise, options.promise)
             try storage.commit([
@@ -209,8 +230,10 @@ package struct NodeStartup: Sendable {
                 StorageBatch(group: .first, purgeThrough: recovered.dropped, hardState: hardState)
             ])
             return Opened(
-                storage: storage, hardState: hardState, recovered: recovered, crashes: openCrashCounter(in: storage))
+                storage: storage, hardState: hardState, recovered: recovered, crashes: openCrashCounter(in: storage),
+                store: store)
         } catch {
+            store?.close()
             storage.close()
             throw error
         }

@@ -3,7 +3,8 @@ import Synchronization
 /// The meeting point of a state machine and the readers of its streams.
 ///
 /// Readers call it from any thread. The owner of the state machine reports each command, and calls `serve` between two
-/// commands. A stream is asked and begins to wait within one such call, so it cannot miss a change.
+/// commands. A stream is asked and begins to wait within one such call, so it cannot miss a change. A state on disk is
+/// served on another thread instead, and calls `stateReplaced` after each commit.
 package final class StreamHub: Sendable {
     /// The maximum number of open streams.
     package static let limit = 100_000
@@ -14,6 +15,8 @@ package final class StreamHub: Sendable {
         var table = StreamTable<any StreamReader>()
         var lastID: StreamID = 0
         var isTurnRequested = false
+        /// The number of calls of `stateReplaced`.
+        var replacements = 0
     }
 
     private let state = Mutex(State())
@@ -81,10 +84,13 @@ package final class StreamHub: Sendable {
         change { $0.table.wake(concernedBy: keys, as: .changed(after: before)) }
     }
 
-    /// Wakes all streams, because a snapshot has replaced the state. Nothing concerned them in the state before it.
+    /// Wakes all streams, because a snapshot or a commit has replaced the state. Nothing concerned them before.
     package func stateReplaced() {
         let before = position.load(ordering: .relaxed)
-        change { $0.table.wake(concernedBy: nil, as: .changed(after: before)) }
+        change { state in
+            state.replacements += 1
+            state.table.wake(concernedBy: nil, as: .changed(after: before))
+        }
     }
 
     /// Asks `machine` for a part of each stream that is due, and requests another turn if some are left.
@@ -92,11 +98,17 @@ package final class StreamHub: Sendable {
     package func serve<Machine: StateMachine>(_ machine: Machine, while hasTime: () -> Bool = { true }) {
         position.store(machine.streamPosition, ordering: .relaxed)
         for _ in 0..<Self.partsInTurn {
-            guard let (id, reader, wakeUp) = state.withLock({ $0.table.takeDue() }) else { break }
+            let (due, replacements) = state.withLock { ($0.table.takeDue(), $0.replacements) }
+            guard let (id, reader, wakeUp) = due else { break }
             // Safe: a hub has only streams of its own state machine. A checked cast would look up the type at run time.
             let stream = unsafeDowncast(reader as AnyObject, to: NodeStream<Machine>.self)
             stream.ask(machine, after: wakeUp) { wait in
-                change { if let wait { $0.table.finish(id, waitingFor: wait) } else { $0.table.putBack(id, wakeUp) } }
+                change { state in
+                    guard let wait else { return state.table.putBack(id, wakeUp) }
+                    state.table.finish(id, waitingFor: wait)
+                    // The answer may be from before a commit that found this stream not waiting yet.
+                    if state.replacements != replacements { state.table.wake(concernedBy: nil, as: .unknown) }
+                }
             }
             guard hasTime() else { break }
         }

@@ -127,7 +127,8 @@ extension DataDirectory {
 
     /// Returns the path of the finished body with the highest index, or nil if there is none.
     package func newestSnapshotFile() throws(StorageError) -> String? {
-        let finished = try snapshotFiles().compactMap { file in file.isPart ? nil : file.id.map { (file, $0.last) } }
+        let finished = try snapshotFiles().filter { !$0.isPart && $0.id?.size != 0 }
+            .compactMap { file in file.id.map { (file, $0.last) } }
         return finished.max { $0.1.index < $1.1.index }.map { path(of: $0.0) }
     }
 }

@@ -61,8 +61,10 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
             }
             completion(Result { try machine.answer(query) }.mapError { RaftError(refusal: $0) })
         }
-        calls.read(guarantee, trace) { [answerer] result in
+        calls.read(guarantee, trace) { [answerer, isStored = raft.isStored] result in
             switch result {
+            // This is a reader's thread already.
+            case .success(let machine) where isStored: answer(from: machine)
             case .success(let machine):
                 // A list request of thirty bytes may ask for ten thousand entries. If the query is slow, or many
                 // answers were made already, this one is made on another thread, because the driver has other work.
@@ -154,7 +156,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     /// Takes a snapshot and opens its body.
     /// - Parameter attempts: The number of attempts. A newer snapshot may replace one before it is opened.
     private func offer(attempts: Int, _ completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
-        raft.takeSnapshot { [self] result in
+        raft.takeSnapshot(withBody: true) { [self] result in
             let snapshot: Snapshot
             switch result {
             case .success(let taken): snapshot = taken.snapshot

@@ -24,6 +24,7 @@ struct WatchedCommand<Command: Sendable>: Sendable {
 struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
     var machine: Machine
     let release: MachineRelease
+    var wrappedStore: (any StoredStateMachine)? { nil }
     private(set) var position = LogIndex.zero
     private let watcher: Watcher
     let isInline: Bool

@@ -41,6 +41,7 @@ package final class EventLoopEnvironment: RuntimeEnvironment {
         case .storage: WorkerQueue(WorkerThread(name: "raft-storage"))
         case .mark: WorkerQueue(WorkerThread(name: "raft-mark"))
         case .machine: WorkerQueue(WorkerThread(name: "raft-machine"))
+        case .read: WorkerQueue(WorkerThread(name: "raft-read"))
         case .snapshot: WorkerQueue(WorkerThread(name: "raft-snapshot"))
         }
     }

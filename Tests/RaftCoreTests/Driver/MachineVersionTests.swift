@@ -59,51 +59,6 @@ struct MachineVersionTests {
         #expect(restored.failures == ["1: \(reason)"])
     }
 
-    @Test("A durable state machine with a state of a later version halts at the start (C5, C10, C11)")
-    func durable() throws {
-        func failures(_ version: Int) throws -> [String] {
-            var state = ApplierState(applied: 5)
-            state.version = version
-            let disk = LedgerDisk()
-            try disk.write(7, DurableState(applied: 5, record: state.encodeRecord()))
-            let bench = SessionBench(Ledger(disk))
-            bench.applier.submit(.beat)
-            bench.applier.run()
-            return bench.failures
-        }
-        #expect(try failures(1).isEmpty)
-        let halts = try failures(2)
-        #expect(halts.count == 1 && halts[0].hasPrefix("6: ") && halts[0].hasSuffix("version 1: upgrade this node"))
-    }
-
-    /// A durable state machine that knows two versions, and returns the one in use.
-    private struct Archive: DurableStateMachine {
-        static var version: Int { 2 }
-        let disk: LedgerDisk
-        private var used = 0
-        var isInline: Bool { true }
-
-        init(_ disk: LedgerDisk) { self.disk = disk }
-
-        mutating func advance(to entry: EntryPosition) { used = entry.version }
-        mutating func apply(_ command: Int) -> Int { used }
-        func recoverDurableState() throws -> DurableState? { disk.state }
-        mutating func makeDurable(_ state: DurableState) throws { try disk.write(0, state) }
-    }
-
-    @Test(
-        "A durable state machine continues with its version, even if the log has lost the configuration (C5, C10, D3)")
-    func lostConfiguration() throws {
-        let disk = LedgerDisk()
-        let first = SessionBench(Archive(disk))
-        Self.append(2, to: first)
-        #expect(try first.propose(5, nil)?.get().output == 2)
-        // The next process finds other entries up to the applied index: those with the configuration are damaged.
-        let second = SessionBench(Archive(disk))
-        for _ in 1...2 { second.append(.noOp, EntryExtensions(), payload: []) }
-        #expect(try second.propose(5, nil)?.get().output == 2)
-    }
-
     @Test("It halts before the entries of another state machine (C10, C11)")
     func otherName() throws {
         var membership = Self.membership(1)

@@ -1,6 +1,7 @@
 import RaftCoding
 import RaftCore
 import RaftMembership
+import TestHelpers
 import Testing
 
 @Suite("Default implementations of state machines")
@@ -104,25 +105,10 @@ struct StateMachineTests {
         #expect(error?.description == "a Plain answers no queries")
     }
 
-    /// A state machine that records the calls for making its state durable.
-    struct Durable: DurableStateMachine {
-        var written: [DurableState] = []
-        mutating func apply(_ command: Int) -> Int { written.count }
-        func recoverDurableState() -> DurableState? { .initial }
-        mutating func makeDurable(_ state: DurableState) { written.append(state) }
-    }
-
-    @Test("A type-erased state machine is durable if the state machine in it is (C5)")
-    func durable() throws {
-        let state = DurableState(applied: 7, record: [1])
-        var machine = AnyStateMachine(Durable())
-        #expect(try machine.recoverDurableState() == .initial)
-        try machine.makeDurable(state)
-        #expect(try machine.apply(BinaryCoder.encode(0)) == BinaryCoder.encode(1))
-
-        var plain = AnyStateMachine(Plain())
-        #expect(try plain.recoverDurableState() == nil)
-        try plain.makeDurable(state)
-        #expect(try plain.apply(BinaryCoder.encode(5)) == BinaryCoder.encode(5))
+    @Test("A type-erased state machine is stored if the state machine in it is (C5)")
+    func stored() {
+        let list = StoredList()
+        #expect(AnyStateMachine(list).stored === list)
+        #expect(AnyStateMachine(Plain()).stored == nil)
     }
 }

@@ -6,6 +6,7 @@ import RaftMembership
 import RaftDaemon
 import RaftTracing
 import ServiceLifecycle
+import Synchronization
 import Testing
 
 @Suite("A node with a configuration", .timeLimit(.minutes(1)))
@@ -223,20 +224,23 @@ struct NodeTests {
     }
 }
 
-/// A state machine that cannot make the effect of a command durable.
-private struct BrokenMachine: DurableStateMachine {
-    struct OutOfOrder: Error, CustomStringConvertible {
-        var description: String { "out of order" }
-    }
+/// A state machine that cannot commit a command.
+private final class BrokenMachine: StoredStateMachine {
+    private let isChanged = Mutex(false)
 
-    private var isChanged = false
-
-    mutating func apply(_ command: [UInt8]) -> [UInt8] {
-        isChanged = true
+    func apply(_ command: [UInt8]) -> [UInt8] {
+        isChanged.withLock { $0 = true }
         return command
     }
-    func recoverDurableState() -> DurableState? { .initial }
-    mutating func makeDurable(_ state: DurableState) throws { if isChanged { throw OutOfOrder() } }
+    func open() -> [StateRecord] { [] }
+    func commit(_ changes: [StateRecord]) throws {
+        if isChanged.withLock({ $0 }) { throw StorageError(.io, "out of order") }
+    }
+    func rollback() {}
+    func sync() {}
+    func install(_ source: SnapshotSource, records: [StateRecord]) {}
+    func makeTemporary() -> BrokenMachine { BrokenMachine() }
+    func close() {}
     static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
     func answer(_ query: [UInt8]) -> [UInt8] { query }
 }

@@ -86,58 +86,6 @@ struct StateMachinesArticleTests {
         }
     }
 
-    struct Till: DurableStateMachine {
-        let database: TillDatabase
-        var cents: Int
-
-        init(_ database: TillDatabase) throws {
-            self.database = database
-            cents = try database.read().cents
-        }
-
-        mutating func apply(_ amount: Int) -> Int {
-            cents += amount
-            return cents
-        }
-
-        func recoverDurableState() throws -> DurableState? { try database.read().state }
-
-        mutating func makeDurable(_ state: DurableState) throws {
-            try database.write(cents, state)  // one transaction
-        }
-    }
-
-    /// Stands for a database.
-    final class TillDatabase: Sendable {
-        private let content = Mutex((cents: 0, state: DurableState.initial))
-
-        func read() throws -> (cents: Int, state: DurableState) { content.withLock { $0 } }
-
-        func write(_ cents: Int, _ state: DurableState) throws { content.withLock { $0 = (cents, state) } }
-    }
-
-    @Test("A durable state machine recovers the state that it made durable (C5)")
-    func till() throws {
-        let database = TillDatabase()
-        var till = try Till(database)
-        #expect(till.apply(7) == 7)
-        #expect(try till.recoverDurableState() == .initial)
-        let state = DurableState(applied: 3, record: [1])
-        try till.makeDurable(state)
-        let again = try Till(database)
-        #expect(again.cents == 7)
-        #expect(try again.recoverDurableState() == state)
-    }
-
-    @Test("A test cluster makes a durable state machine store its state, and continues where that ends (C5)")
-    func tillInTestCluster() async throws {
-        let database = TillDatabase()
-        _ = try await TestCluster(Till(database)).propose(batch: [3, 4])
-        #expect(try database.read().cents == 7)
-        #expect(try await TestCluster(Till(database)).propose(1) == 8)
-        #expect(try database.read().state.applied == 3)
-    }
-
     @Test("A state machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
     func daemon() throws {
         var counter = Counter()

@@ -117,7 +117,8 @@ extension RaftEngine {
             }
             // The peer repeats its report at each heartbeat while the snapshot is being sent. The leader offers the
             // snapshot again only after a back-off.
-            if peers[slot].mode == .snapshot, transfers.contains(where: { $0.member == peer }) { return }
+            let isServed = transfers.contains { $0.member == peer } || snapshots.newest?.isInState == true
+            if peers[slot].mode == .snapshot, isServed { return }
             offerSnapshot(to: slot)
             return
         }

@@ -10,7 +10,7 @@ extension RaftEngine {
             return
         }
         let snapshot = request.snapshot
-        guard snapshot.cluster == hard.cluster, snapshot.last.term <= term else {
+        guard snapshot.cluster == hard.cluster, snapshot.last.term <= term, !snapshot.isInState else {
             effects.append(
                 .trace(.protocolViolation("the leader of term \(term) sent a snapshot that is impossible for its term"))
             )
@@ -153,6 +153,7 @@ extension RaftEngine {
         snapshots.installing = nil
         effects.append(.trace(.snapshotInstalled(installing.snapshot.id)))
         resumeSnapshotCalls()
+        scheduleRemovalOfCopy()
         guard let leader, role == .follower else { return }
         acknowledge(installing.snapshot, through: installing.snapshot.last.index, to: leader)
     }

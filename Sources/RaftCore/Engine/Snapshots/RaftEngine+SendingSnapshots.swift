@@ -58,17 +58,26 @@ extension RaftEngine {
         } else {
             leadership.transfers.removeAll { $0.member == peer }
             let isWhole = getsBodies(slot)
+            if isWhole, newest.isInState {
+                if peers[slot].matchIndex == .zero { invite(peer) }
+                return awaitCopy(for: slot)
+            }
             let snapshot = isWhole ? newest : newest.withoutBody()
             leadership.transfers.append(SnapshotTransfer(member: peer, snapshot: snapshot))
             transfer = transfers.count - 1
             if isWhole { effects.append(.openSnapshot(newest)) }
             effects.append(.trace(.snapshotOffered(peer.id, newest.id)))
         }
+        backOff(slot)
+        if peers[slot].matchIndex == .zero { invite(peer) }
+        sendChunk([], at: 0, of: transfers[transfer].snapshot, to: slot)
+    }
+
+    /// Sets the time at which the peer is offered a snapshot again, later with each attempt.
+    mutating func backOff(_ slot: Int) {
         let probeDelay = max(peers[slot].times.probeBackoff, 4 * options.electionTimeout.upperBound)
         peers[slot].times.probeAgain = now + probeDelay
         peers[slot].times.probeBackoff = min(2 * probeDelay, 32 * options.electionTimeout.upperBound)
-        if peers[slot].matchIndex == .zero { invite(peer) }
-        sendChunk([], at: 0, of: transfers[transfer].snapshot, to: slot)
     }
 
     private mutating func sendChunk(

@@ -4,12 +4,16 @@ import RaftMembership
 extension RaftEngine {
     /// Orders a snapshot of everything that was ordered to be applied so far. If no snapshot can be taken now, the
     /// request is dropped, and the next one is not delayed by it (rule S9).
+    /// - Parameter withBody: Whether a state on disk is copied. It also is while a call needs that.
     /// - Returns: whether it was ordered.
     @discardableResult
-    mutating func takeSnapshot() -> Bool {
+    mutating func takeSnapshot(withBody: Bool = false) -> Bool {
+        let isInState = snapshots.isStored && !isWitness && !withBody && !snapshots.calls.contains(where: \.needsBody)
+        // The write that names a snapshot removes all other bodies of its position.
+        if snapshots.isStored, applySubmitted == newestSnapshot, snapshots.naming != nil { return false }
         guard snapshots.taking == nil, snapshots.installing == nil, !snapshots.isImpossible, !hasFailed, halt == nil,
             let cluster = hard.cluster, let term = log.terms.term(at: applySubmitted),
-            isBetterSnapshot(at: applySubmitted), applySubmitted >= snapshots.lost, knowsOwnCopy,
+            isBetterSnapshot(at: applySubmitted, isInState: isInState), applySubmitted >= snapshots.lost, knowsOwnCopy,
             // The configuration at that position, unless a later committed one has already replaced it.
             let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
         else { return false }
@@ -17,9 +21,9 @@ extension RaftEngine {
         snapshots.lastOrder += 1
         snapshots.taking = SnapshotState.Taking(
             order: snapshots.lastOrder, last: last, bytes: log.appendedBytes)
-        effects.append(
-            .takeSnapshot(
-                snapshots.lastOrder, Snapshot(last: last, cluster: cluster, configuration: logged)))
+        var snapshot = Snapshot(last: last, cluster: cluster, configuration: logged)
+        snapshot.isInState = isInState
+        effects.append(.takeSnapshot(snapshots.lastOrder, snapshot))
         return true
     }
 
@@ -28,12 +32,14 @@ extension RaftEngine {
 
     /// The newest snapshot, if it covers everything that is applied. A call for a snapshot then takes no other.
     var currentSnapshot: Snapshot? {
-        isBetterSnapshot(at: applySubmitted) || snapshots.installing != nil ? nil : snapshots.newest
+        let isOutdated = applySubmitted > newestSnapshot || applySubmitted == newestSnapshot && snapshots.isDamaged
+        return isOutdated || snapshots.installing != nil ? nil : snapshots.newest
     }
 
     /// Returns whether a snapshot that ends at `index` would replace the newest one.
-    private func isBetterSnapshot(at index: LogIndex) -> Bool {
-        index > newestSnapshot || index == newestSnapshot && snapshots.isDamaged
+    private func isBetterSnapshot(at index: LogIndex, isInState: Bool) -> Bool {
+        guard index == newestSnapshot else { return index > newestSnapshot }
+        return snapshots.isDamaged || snapshots.newest?.isInState == !isInState
     }
 
     /// Returns the index up to `target` at which the next snapshot by number of entries is due; nil if none is.
@@ -82,13 +88,16 @@ extension RaftEngine {
             options.snapshotInterval > 0 ? now + options.snapshotInterval : .distantFuture
         if snapshots.isDamaged {
             replaceDamagedSnapshot(snapshots.taking == nil ? "no other snapshot could be taken yet" : nil)
+        } else if keepsCopy {
+            removeUnusedCopy()
         } else if options.snapshotInterval > 0 {
             takeSnapshot()
         }
     }
 
-    mutating func requestSnapshot(_ id: CallID, compacts: Bool) {
-        if let newest = currentSnapshot {
+    mutating func requestSnapshot(_ id: CallID, compacts: Bool, needsBody: Bool) {
+        var call = SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts, needsBody: needsBody)
+        if let newest = currentSnapshot, !(needsBody && newest.isInState) {
             var write = snapshots.naming
             if compacts, let position = purgePosition(within: newest, retaining: 0) {
                 log.purge(through: position)
@@ -99,12 +108,12 @@ extension RaftEngine {
                 return
             }
             // The call ends when the write is durable.
-            snapshots.calls.append(
-                SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts, write: write))
+            call.write = write
+            snapshots.calls.append(call)
             return
         }
         if let obstacle = obstacleToSnapshot { return effects.append(.callEnded(id, .failed(obstacle))) }
-        snapshots.calls.append(SnapshotState.Call(id: id, through: applySubmitted, compacts: compacts))
+        snapshots.calls.append(call)
         // A snapshot that is already being taken may cover less than the caller wants. The next one then follows it.
         takeSnapshot()
     }
@@ -126,7 +135,9 @@ extension RaftEngine {
         case .taken(let snapshot):
             guard snapshot.last == taking.last else { return }
             // A newer snapshot from the leader may have been installed meanwhile.
-            if isBetterSnapshot(at: snapshot.last.index) { adopt(snapshot, bytes: taking.bytes) }
+            if isBetterSnapshot(at: snapshot.last.index, isInState: snapshot.isInState) {
+                adopt(snapshot, bytes: taking.bytes)
+            }
         case .failed(let reason), .impossible(let reason):
             if case .impossible = result { snapshots.isImpossible = true }
             // Without room for it, a large snapshot must not be tried again for each entry.
@@ -153,9 +164,7 @@ extension RaftEngine {
         snapshots.newest = snapshot
         log.decide(snapshot.copy)
         snapshots.bytesAtLast = bytes
-        let served = snapshots.calls.indices.filter {
-            snapshots.calls[$0].write == nil && snapshots.calls[$0].through <= snapshot.last.index
-        }
+        let served = snapshots.calls.indices.filter { snapshots.calls[$0].isServed(by: snapshot) }
         let compacts = room.isFull || served.contains { snapshots.calls[$0].compacts }
         let position = purgePosition(
             within: snapshot, retaining: compacts ? 0 : options.snapshotRetained, atMost: most)
@@ -165,6 +174,8 @@ extension RaftEngine {
         for call in served { snapshots.calls[call].write = write }
         effects.append(.trace(.snapshotTaken(snapshot.id, purged: log.base.index)))
         askSoon()
+        scheduleRemovalOfCopy()
+        if snapshots.isStored { offerCopy() }
     }
 
     /// Returns the position up to which the log can be purged; nil if nothing can. Some entries before the snapshot are
@@ -194,9 +205,7 @@ extension RaftEngine {
     mutating func resumeSnapshotCalls() {
         guard !snapshots.calls.isEmpty, snapshots.taking == nil, snapshots.installing == nil else { return }
         if let newest = snapshots.newest, !snapshots.isDamaged {
-            endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) {
-                $0.write == nil && $0.through <= newest.last.index
-            }
+            endSnapshotCalls(.snapshotTaken(newest, purged: log.base.index)) { $0.isServed(by: newest) }
         }
         if snapshots.calls.contains(where: { $0.write == nil }) { takeSnapshot() }
     }

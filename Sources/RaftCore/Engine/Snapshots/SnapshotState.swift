@@ -17,6 +17,9 @@ package struct SnapshotState: Hashable, Sendable {
     var lastOrder: UInt64 = 0
     /// Whether the state machine or the storage has reported that it does not support snapshots.
     var isImpossible = false
+    /// Whether the state machine keeps its state on disk. A snapshot then has a body only while a peer or a backup
+    /// needs one (rule S11).
+    package var isStored = false
     /// The value of `EngineLog.appendedBytes` when the newest snapshot was taken, or a later attempt was made that has
     /// failed. For the policy by bytes.
     var bytesAtLast: UInt64 = 0
@@ -59,8 +62,13 @@ package struct SnapshotState: Hashable, Sendable {
         let id: CallID
         let through: LogIndex
         let compacts: Bool
+        let needsBody: Bool
         /// The write that records the snapshot; nil until it is submitted.
         var write: WriteID?
+
+        func isServed(by snapshot: Snapshot) -> Bool {
+            write == nil && through <= snapshot.last.index && !(needsBody && snapshot.isInState)
+        }
     }
 }
 

@@ -1,0 +1,140 @@
+package import RaftMembership
+import Synchronization
+
+/// The part of the replicated state that belongs to the framework, at one entry of the log.
+package struct FrameworkState: Sendable {
+    /// The last entry whose effects the state has.
+    package var last = LogID.zero
+    /// The cluster whose log was applied; nil before the first configuration.
+    package var cluster: ClusterID?
+    /// The version of the state machine that the cluster uses (rule C10).
+    package var version = 1
+    package var sessions = SessionTable()
+
+    package init() {}
+
+    init(at snapshot: Snapshot, _ sessions: SessionTable) {
+        (last, cluster, self.sessions) = (snapshot.last, snapshot.cluster, sessions)
+        version = snapshot.configuration.membership.machineVersion
+    }
+}
+
+/// An open ``StoredStateMachine``, with the framework's records of its last commit (rule C5).
+///
+/// The record with key 0 has the format (4 bytes, 1), term and index of the last entry (8, 8), the cluster (16), the
+/// version in use (4), and the head of the `SessionTable`. All other records belong to that table.
+///
+/// `@unchecked Sendable`: one queue at a time uses it. Only `close` may come during `install`, and a lock orders them.
+package final class StateStore: @unchecked Sendable {
+    private let machine: any StoredStateMachine
+    /// The records of the last commit. A rollback decodes them, so that a batch need not copy all sessions.
+    private var records: [Int64: [UInt8]] = [:]
+    private let isClosed = Mutex(false)
+    /// Whether the log was not known to contain the state's last entry at the start (rule C15).
+    var isUnconfirmed = false
+
+    /// Opens the state machine, and syncs what an earlier process has committed (rule C14).
+    package init(opening machine: any StoredStateMachine) throws {
+        self.machine = machine
+        remember(try machine.open())
+        do {
+            _ = try decode()
+            try syncIfThereIsRoom()
+        } catch {
+            machine.close()
+            throw error
+        }
+    }
+
+    /// The state of the last commit.
+    package var committed: FrameworkState {
+        guard let state = try? decode() else { preconditionFailure("the records were checked or written here") }
+        return state
+    }
+
+    /// Commits the transaction with the records that have changed.
+    package func commit(_ state: inout FrameworkState) throws {
+        let changes = [Self.head(of: state)] + state.sessions.takeChangedRecords()
+        try machine.commit(changes)
+        remember(changes)
+    }
+
+    /// Undoes the transaction, and returns the state of the last commit.
+    package func rollback() -> FrameworkState {
+        machine.rollback()
+        return committed
+    }
+
+    func sync() throws { try machine.sync() }
+
+    /// Replaces the state with that of a snapshot.
+    func install(_ source: SnapshotSource, as state: FrameworkState) throws {
+        try isClosed.withLock { isClosed in
+            guard !isClosed else { throw StorageError(.io, "the node is shutting down") }
+            let all = [Self.head(of: state)] + state.sessions.allRecords
+            try machine.install(source, records: all)
+            records = [:]
+            remember(all)
+        }
+    }
+
+    /// Syncs after `open` and `install`. Nothing relies on it yet: another sync comes before the log is shortened.
+    func syncIfThereIsRoom() throws {
+        do { try machine.sync() } catch let error where error.isTemporary {}
+    }
+
+    /// Treats the state as empty, because a snapshot of another cluster replaces it next.
+    func disregard() {
+        records = [:]
+        isUnconfirmed = true
+    }
+
+    package func close() {
+        isClosed.withLock { isClosed in
+            if !isClosed { machine.close() }
+            isClosed = true
+        }
+    }
+
+    // MARK: Records
+
+    private func remember(_ changes: [StateRecord]) {
+        for change in changes { records[change.key] = change.value.isEmpty ? nil : change.value }
+    }
+
+    private static func head(of state: FrameworkState) -> StateRecord {
+        var writer = ByteWriter(capacity: 80)
+        writer.write(UInt32(1))
+        writer.write(state.last.term.rawValue)
+        writer.write(state.last.index.rawValue)
+        writer.write(state.cluster?.high ?? 0)
+        writer.write(state.cluster?.low ?? 0)
+        writer.write(UInt32(clamping: state.version))
+        state.sessions.encodeHead(to: &writer)
+        return StateRecord(key: 0, value: writer.bytes)
+    }
+
+    private func decode() throws -> FrameworkState {
+        var state = FrameworkState()
+        state.sessions.recordChanges()
+        guard !records.isEmpty else { return state }
+        let others = records.keys.sorted().filter { $0 != 0 }.map { StateRecord(key: $0, value: records[$0] ?? []) }
+        do {
+            try (records[0] ?? []).withUnsafeBytes { raw in
+                var reader = ByteReader(raw)
+                guard try reader.read(UInt32.self) == 1 else {
+                    throw StorageError(.tooNew, "a newer release has written the state: upgrade this node")
+                }
+                state.last = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))
+                let cluster = ClusterID(high: try reader.read(), low: try reader.read())
+                state.cluster = cluster == ClusterID(high: 0, low: 0) ? nil : cluster
+                state.version = Int(try reader.read(UInt32.self))
+                state.sessions = try SessionTable(head: &reader, records: others)
+                try reader.finish()
+            }
+        } catch let error as WireError {
+            throw StorageError(.damaged, "a `StateRecord` in the state machine's database \(error)")
+        }
+        return state
+    }
+}

@@ -1,0 +1,50 @@
+import RaftMembership
+
+// A state on disk is its own snapshot (rule S11). It is copied into a snapshot with a body only for a peer or a backup.
+// That copy, like one from the leader, is the newest snapshot until one that only names the state replaces it.
+extension RaftEngine {
+    /// Has the state copied for a peer that needs a snapshot. No other snapshot is taken meanwhile, so the log after
+    /// the copy stays.
+    mutating func awaitCopy(for slot: Int) {
+        // A copy is expensive: it is not made for a peer that is silent, and after a failure not at once again.
+        if isHeard(slot), takeSnapshot(withBody: true) {
+            backOff(slot)
+        } else {
+            peers[slot].times.probeAgain = now + options.electionTimeout.upperBound
+        }
+        guard snapshots.taking != nil else { return }
+        // A learner that waits for the copy is not stuck (D§4.2.1).
+        peers[slot].times.advanced = now
+        peers[slot].times.probeAgain = min(peers[slot].times.probeAgain, now + 16 * options.electionTimeout.upperBound)
+    }
+
+    /// Offers the newest snapshot to the peers that wait for a copy.
+    mutating func offerCopy() {
+        guard role == .leader, snapshots.newest?.isInState == false else { return }
+        for slot in progress.indices where peers[slot].mode == .snapshot && !peers[slot].isSuspect {
+            if !transfers.contains(where: { $0.member == peers[slot].member }) { offerSnapshot(to: slot) }
+        }
+    }
+
+    /// Whether a copy of a state on disk takes room.
+    var keepsCopy: Bool {
+        snapshots.isStored && (snapshots.newest?.size ?? 0 > 0 || role == .leader && !transfers.isEmpty)
+    }
+
+    /// Sets the time for `removeUnusedCopy`. Until then a backup can open the body, which then stays readable.
+    mutating func scheduleRemovalOfCopy() {
+        if keepsCopy { times.snapshot = min(times.snapshot, now + 16 * options.electionTimeout.upperBound) }
+    }
+
+    /// Replaces the copy with a snapshot that names the state, unless a peer receives it. That syncs the state first
+    /// (rule C14).
+    mutating func removeUnusedCopy() {
+        if role == .leader {
+            let patience = 128 * options.electionTimeout.upperBound
+            let heard = progress.filter { $0.times.wasHeard(within: patience, at: now) }.map(\.member)
+            leadership.transfers.removeAll { !heard.contains($0.member) }
+        }
+        if role != .leader || transfers.isEmpty { takeSnapshot() }
+        scheduleRemovalOfCopy()
+    }
+}
