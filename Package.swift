@@ -24,6 +24,10 @@ let etcdProtocols: [Target.Dependency] = [
     .product(name: "NIOHTTP2", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
     .product(name: "SwiftProtobuf", package: "swift-protobuf", condition: .when(traits: ["Etcd"])),
 ]
+let grdb: [Target.Dependency] = [
+    .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"])),
+    .product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"])),
+]
 let sockets: [Target.Dependency] = ["RaftSockets", "RaftTLS", nioCore, nioPosix]
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
@@ -210,6 +214,7 @@ let package = Package(
         .trait(
             name: "Etcd",
             description: "Lets raftd speak etcd's API; builds swift-nio-http2 and swift-protobuf."),
+        .trait(name: "SQLite", description: "Replicates SQLite databases; builds GRDB, and needs libsqlite3."),
         .default(enabledTraits: ["Journald"]),
         .trait(name: "MaxTraceLevelDebug", description: "Compiles out events and swift-log records below debug."),
         .trait(name: "MaxTraceLevelInfo", description: "Compiles out events and swift-log records below info."),
@@ -231,6 +236,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.0"),
+        .package(url: "https://github.com/groue/GRDB.swift", from: "7.10.0"),
     ],
     targets: sources + development.filter { $0.type == .regular || only?.contains($0.name) ?? true },
     swiftLanguageModes: [.v6]
