@@ -1,0 +1,61 @@
+#if SQLite
+    import Glibc
+
+    /// Statements that are one transaction: if one fails, none has an effect.
+    public struct SQLBatch: Hashable, Sendable {
+        public var statements: [SQLStatement]
+        /// The time that `'now'` and `CURRENT_TIMESTAMP` have on every member, in milliseconds since 1970.
+        public var time: Int64
+
+        /// - Parameter time: Nil for the wall clock of this host.
+        public init(_ statements: [SQLStatement], time: Int64? = nil) {
+            self.statements = statements
+            self.time = time ?? Self.now
+        }
+
+        private static var now: Int64 {
+            var time = timespec()
+            clock_gettime(CLOCK_REALTIME, &time)
+            return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec / 1_000_000)
+        }
+    }
+
+    /// A command of the state machine `sql`.
+    ///
+    /// In JSON it is `{"statements":[…]}`, with an optional `"time"`, or `{"acceptVersion":"3.45.1"}`.
+    public enum SQLCommand: Hashable, Sendable {
+        /// Runs statements. The output has a result for each.
+        case execute(SQLBatch)
+        /// Lets members with this version of SQLite apply the later commands. The output lists the accepted versions.
+        case acceptVersion(String)
+        /// Accepts a version only if none is accepted yet. The first leader proposes it with its own version.
+        case acceptFirstVersion(String)
+    }
+
+    extension SQLCommand: Codable {
+        private enum CodingKeys: CodingKey { case statements, time, acceptVersion, acceptFirstVersion }
+
+        public init(from decoder: any Decoder) throws {
+            let container = try decoder.container(keyedBy: CodingKeys.self)
+            if let version = try container.decodeIfPresent(String.self, forKey: .acceptVersion) {
+                self = .acceptVersion(version)
+            } else if let version = try container.decodeIfPresent(String.self, forKey: .acceptFirstVersion) {
+                self = .acceptFirstVersion(version)
+            } else {
+                let statements = try container.decode([SQLStatement].self, forKey: .statements)
+                self = .execute(SQLBatch(statements, time: try container.decodeIfPresent(Int64.self, forKey: .time)))
+            }
+        }
+
+        public func encode(to encoder: any Encoder) throws {
+            var container = encoder.container(keyedBy: CodingKeys.self)
+            switch self {
+            case .execute(let batch):
+                try container.encode(batch.statements, forKey: .statements)
+                try container.encode(batch.time, forKey: .time)
+            case .acceptVersion(let version): try container.encode(version, forKey: .acceptVersion)
+            case .acceptFirstVersion(let version): try container.encode(version, forKey: .acceptFirstVersion)
+            }
+        }
+    }
+#endif
