@@ -1,0 +1,204 @@
+import RaftMembership
+import RaftMemory
+import Synchronization
+import TestHelpers
+import Testing
+
+@testable import RaftCore
+
+@Suite("The applier with a state on disk")
+struct StoredApplierTests {
+    /// One process: an applier, and the log that it shares with earlier processes.
+    private final class Process {
+        let applier: MachineApplier<StoredList, Int>
+        let forwarded = ForwardedCalls()
+        let answers = DriverBench.Outcomes<Int>()
+        private let mail = DriverBench.Outcomes<Mail>()
+        private let log: MemoryStorage
+        private var last: LogIndex
+
+        init(_ disk: ListDisk, _ log: MemoryStorage = MemoryStorage()) throws {
+            let machine = StoredList(disk)
+            self.log = log
+            last = try log.recover(.first).terms.last.index
+            applier = MachineApplier(
+                machine: machine, applied: .zero, serialQueue: ManualQueue(), isInline: false, storage: log,
+                group: .first, forwarded: forwarded, store: try StateStore(opening: machine),
+                report: { [mail] in mail.append(.success($0)) })
+            run(.apply(through: last, entries: [], waiters: WaiterQueue()))
+        }
+
+        func run(_ request: ApplyRequest) {
+            applier.submit(request)
+            applier.run()
+        }
+
+        func makeProposal() -> Proposal {
+            CallbackProposal<Int>(payload: []) { [answers] in answers.append($0.map(\.output)) }
+        }
+
+        /// Applies the entries as one batch. A caller waits for each command that was not forwarded.
+        func apply(_ entries: [(kind: EntryKind, extensions: EntryExtensions, payload: [UInt8])]) throws {
+            var builder = EntryBatchBuilder(firstIndex: last.next)
+            var waiters: [Waiter] = []
+            for (kind, extensions, payload) in entries {
+                last = last.next
+                builder.append(kind, term: 1, extensions: extensions.encode(), payload: payload)
+                guard kind == .command, extensions.forwarded == nil else { continue }
+                waiters.append(Waiter(id: LogID(term: 1, index: last), proposal: makeProposal()))
+            }
+            let batch = builder.finish()
+            try log.commit([StorageBatch(group: .first, entries: batch)])
+            run(.apply(through: last, entries: [batch], waiters: WaiterQueue(waiters)))
+        }
+
+        func apply(_ numbers: Int..., as extensions: EntryExtensions = EntryExtensions()) throws {
+            try apply(numbers.map { (.command, extensions, try StoredList.encoded($0)) })
+        }
+
+        func openSession(_ limits: SessionLimits = SessionLimits(), at time: UInt64 = 1) throws -> SessionID {
+            try apply([(.session, EntryExtensions(leaderTime: time), SessionCommand.open(nonce: 7, limits).encode())])
+            return SessionID(index: last, nonce: 7)
+        }
+
+        var halts: [RaftStatus.Halt] {
+            mail.values.compactMap { if case .input(.machineHalted(let halt)) = $0 { halt } else { nil } }
+        }
+
+        var failures: [String] { mail.values.compactMap { if case .failure(let why) = $0 { why.reason } else { nil } } }
+
+        var delays: [UInt64] {
+            mail.values.compactMap { if case .applyLater(let delay, _) = $0 { delay / 1_000_000 } else { nil } }
+        }
+    }
+
+    private let disk = ListDisk()
+    private static let full = StorageError(.full, "no space left")
+
+    private func call(_ session: SessionID, _ serial: UInt64) -> EntryExtensions {
+        EntryExtensions(call: SessionCall(session: session, serial: serial, lowestUnanswered: 1), leaderTime: 1)
+    }
+
+    @Test(
+        "A new process applies only what the state lacks, and a command of a session only once (C5, W4)",
+        arguments: [false, true])
+    func restart(losesPower: Bool) throws {
+        let log = MemoryStorage()
+        let first = try Process(disk, log)
+        let session = try first.openSession()
+        try first.apply(5, as: call(session, 1))
+        #expect(first.applier.sync(through: 2) == nil)
+        try first.apply(6, as: call(session, 2))
+        if losesPower { disk.cutPower() }
+        #expect(disk.numbers == (losesPower ? [5] : [5, 6]))
+        let next = try Process(disk, log)
+        try next.apply(5, as: call(session, 1))
+        #expect(next.answers.values == [1] && disk.numbers == [5, 6])
+    }
+
+    @Test("A commit stores only the sessions that have changed, and deletes those that have ended (C5)")
+    func changedSessions() throws {
+        let process = try Process(disk)
+        let sessions = try (1...3).map { _ in try process.openSession() }
+        try process.apply(5, as: call(sessions[1], 1))
+        #expect(disk.now.changedKeys == [0, 2])
+        try process.apply(6)
+        #expect(disk.now.changedKeys == [0])
+        try process.apply([(.session, EntryExtensions(leaderTime: 1), SessionCommand.close(sessions[0]).encode())])
+        #expect(disk.now.committed.records.keys.sorted() == [0, 2, 3])
+    }
+
+    @Test("Sessions keep their order of use after a restart, also if they were used at the same time (C5, W4)")
+    func orderOfUse() throws {
+        let log = MemoryStorage()
+        let first = try Process(disk, log)
+        let sessions = try (1...4).map { _ in try first.openSession() }
+        for position in [2, 0] { try first.apply(1, as: call(sessions[position], 1)) }
+        let second = try Process(disk, log)
+        #expect(second.applier.state.sessions.encode() == first.applier.state.sessions.encode())
+        try second.apply(1, as: call(sessions[3], 1))
+        #expect(try Process(disk, log).applier.state.sessions.encode() == second.applier.state.sessions.encode())
+    }
+
+    @Test(
+        "A batch that finds the disk full is undone with its sessions and calls, and tried again (C13)",
+        arguments: [ListDisk.Call.apply, .commit])
+    func postponed(_ failing: ListDisk.Call) throws {
+        let process = try Process(disk)
+        let session = try process.openSession()
+        let run = MemberRun(member: TestEngine.member(1), start: 1)
+        #expect(process.forwarded.add(process.makeProposal(), of: run, until: .distantFuture, EngineOptions()))
+        let forwarded = EntryExtensions(forwarded: ForwardedCall(run: run, serial: 1, lowestUnanswered: 1))
+        disk.fail(failing, with: Self.full)
+        try process.apply([
+            (.command, EntryExtensions(), try StoredList.encoded(-1)),
+            (.command, call(session, 1), try StoredList.encoded(5)), (.command, forwarded, try StoredList.encoded(6)),
+        ])
+        try process.apply(7)
+        process.run(.goOn)
+        #expect(process.answers.results.isEmpty && disk.numbers.isEmpty && process.forwarded.count == 1)
+        disk.fail(failing, with: nil)
+        process.run(.goOn)
+        #expect(process.answers.results.count == 4 && process.answers.values == [1, 2, 3])
+        #expect(disk.numbers == [5, 6, 7] && process.halts.isEmpty && process.delays == [10, 20])
+    }
+
+    @Test("A state machine whose disk stays full halts, names the cause, and resumes by itself (C13, C11)")
+    func haltsForNow() throws {
+        let process = try Process(disk)
+        disk.fail(.commit, with: Self.full)
+        try process.apply(5)
+        for _ in 1...8 { process.run(.goOn) }
+        try process.apply(6)
+        #expect(process.halts.map(\.index) == [1] && process.halts[0].isTemporary)
+        #expect(process.halts[0].reason.hasSuffix("no space left"))
+        #expect(process.delays == [10, 20, 40, 80, 160, 320, 640, 1000, 1000])
+        #expect(process.answers.results.map { (try? $0.get()) == nil } == [true, true])
+        disk.fail(.commit, with: nil)
+        process.run(.goOn)
+        try process.apply(7)
+        #expect(disk.numbers == [5, 6, 7] && process.answers.values == [3])
+    }
+
+    @Test("A command that fails leaves nothing behind, and the commands before it are committed (C13, C11)")
+    func failedCommand() throws {
+        let process = try Process(disk)
+        try process.apply(5, 6, StoredList.poison, 7)
+        process.run(.goOn)
+        #expect(disk.numbers == [5, 6] && process.halts.map(\.index) == [3] && !process.halts[0].isTemporary)
+        #expect(process.answers.results.count == 4 && process.answers.values == [1, 2])
+    }
+
+    @Test("A failed commit or sync stops the node, and no caller gets an output (D2, C13)", arguments: [true, false])
+    func failedDisk(atCommit: Bool) throws {
+        let process = try Process(disk)
+        disk.fail(atCommit ? .commit : .sync, with: StorageError(.io, "input/output error"))
+        if atCommit { try process.apply(5) } else { #expect(process.applier.sync(through: .zero) != nil) }
+        #expect(process.failures.count == 1 && process.failures[0].hasSuffix("input/output error"))
+        #expect(process.answers.values.isEmpty)
+    }
+
+    @Test("A state of a later version halts the state machine at the start (C5, C10, C11)")
+    func laterVersion() throws {
+        var state = FrameworkState()
+        (state.last, state.version) = (LogID(term: 1, index: 5), 2)
+        try StateStore(opening: StoredList(disk)).commit(&state)
+        let halts = try Process(disk).halts
+        #expect(halts.map(\.index) == [6] && halts[0].reason.hasSuffix("version 1: upgrade this node"))
+    }
+
+    @Test("Damaged records are an error at the start, and the state machine is closed (C5)")
+    func damagedRecords() throws {
+        let process = try Process(disk)
+        try process.apply(5, as: call(try process.openSession(), 1))
+        let good = disk.now.committed
+        for (key, value) in good.records {
+            for count in 1..<value.count {
+                disk.change { $0.committed = good }
+                disk.change { $0.committed.records[key] = Array(value.prefix(count)) }
+                #expect(throws: StorageError.self) { try StateStore(opening: StoredList(disk)) }
+                #expect(!disk.now.isOpen)
+            }
+        }
+    }
+}

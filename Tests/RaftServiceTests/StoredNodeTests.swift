@@ -1,0 +1,253 @@
+import Dispatch
+import FoundationEssentials
+import RaftMemory
+import RaftService
+import RaftTracing
+import TestHelpers
+import Testing
+
+@Suite("Nodes whose state is on disk", .timeLimit(.minutes(1)))
+struct StoredNodeTests {
+    private typealias Node = Raft<StoredList>
+
+    private let directory: TemporaryDirectory
+    private let network = MemoryNetwork()
+    private let disks = [ListDisk(), ListDisk(), ListDisk()]
+    private var disk: ListDisk { disks[0] }
+
+    init() throws { directory = try TemporaryDirectory() }
+
+    private func storage(_ name: String) -> StorageProvider {
+        var options = LMDBOptions()
+        (options.reserve, options.writeAheadLogBytes) = (0, 1 << 16)
+        return .lmdb(at: "\(directory.path)/\(name)/data", options: options)
+    }
+
+    private func start(_ id: Int = 1, in folder: String? = nil) async throws -> Node {
+        var options = RaftOptions()
+        (options.snapshotRetained, options.snapshotPinned) = (0, 0)
+        return try await Raft.start(
+            StoredList(disks[id - 1]), as: NodeID(UInt64(id)), storage: storage(folder ?? "\(id)"),
+            transport: .memory("\(id)", on: network), options: options, tracer: .silent)
+    }
+
+    /// Runs the only member of a cluster until it has applied `numbers`.
+    private func live(
+        in folder: String? = nil, adding numbers: [Int], then body: (Node) async throws -> Void = { _ in }
+    ) async throws {
+        let node = try await start(in: folder)
+        try await node.bootstrap([1: "memory:1"])
+        try await node.wait(for: .role(.leader))
+        for number in numbers { _ = try await node.propose(number) }
+        try await body(node)
+        await node.shutdown()
+    }
+
+    /// Starts three nodes, of which the first leads.
+    private func cluster() async throws -> [Node] {
+        let nodes = [try await start(1), try await start(2), try await start(3)]
+        try await withThrowingDiscardingTaskGroup { group in
+            for node in nodes {
+                group.addTask { try await node.bootstrap([1: "memory:1", 2: "memory:2", 3: "memory:3"]) }
+            }
+        }
+        _ = await eventually {
+            for node in nodes { _ = try? await node.transferLeadership(to: 1) }
+            return await nodes[0].status().role == .leader
+        }
+        return nodes
+    }
+
+    private func refusal(in folder: String? = nil) async -> String {
+        let error = await #expect(throws: StorageError.self) { try await start(in: folder) }
+        #expect(!disk.now.isOpen)
+        return error?.message ?? ""
+    }
+
+    private func recover() throws {
+        let opened = try ClusterRecovery(of: storage("1"), node: 1, cluster: "raft")
+        defer { opened.close() }
+        let before = disk.now.committed
+        defer { #expect(disk.now.committed == before && !disk.now.isOpen) }
+        try opened.recover(StoredList(disk), as: .init(cluster: ClusterID(high: 3, low: 4), wallClock: .zero))
+    }
+
+    private func copy(_ from: String, to: String) throws {
+        try? FileManager.default.removeItem(atPath: "\(directory.path)/\(to)")
+        try FileManager.default.copyItem(atPath: "\(directory.path)/\(from)", toPath: "\(directory.path)/\(to)")
+    }
+
+    // MARK: One node
+
+    @Test("A snapshot syncs the state and copies nothing, and a power cut loses no write (C14, S11)")
+    func powerCut() async throws {
+        try await live(adding: [1, 2]) { node in
+            try await node.compact()
+            _ = try await node.propose(3)
+        }
+        #expect(disk.now.synced.numbers == [1, 2] && disk.now.snapshots == 0 && !disk.now.isOpen)
+        disk.cutPower()
+        try await live(adding: [4])
+        #expect(disk.numbers == [1, 2, 3, 4])
+    }
+
+    @Test("The log stays while the state cannot be synced (C14)")
+    func noSync() async throws {
+        try await live(adding: [1]) { (node) async throws in
+            disk.fail(.sync, with: StorageError(.full, "no space left"))
+            await #expect(throws: RaftError.self) { try await node.compact() }
+            #expect(await node.status().purgedIndex == .zero)
+            #expect(try await node.propose(2) == 2)
+        }
+    }
+
+    @Test("Eight reads that block delay no command, query or stream (C13)")
+    func slowReads() async throws {
+        try await live(adding: [1]) { (node) async throws in
+            let gate = DispatchSemaphore(value: 0)
+            let (entered, enter) = AsyncStream.makeStream(of: Void.self)
+            let reads = (1...8).map { _ in
+                Task {
+                    try await node.read { numbers in
+                        enter.yield()
+                        gate.wait()
+                        return numbers
+                    }
+                }
+            }
+            for await _ in entered.prefix(8) {}
+            var stream = node.stream(0).makeAsyncIterator()
+            #expect(try await stream.next() == [1])
+            #expect(try await node.propose(2) == 2)
+            #expect(try await node.query(1) == [2])
+            #expect(try await stream.next() == [1, 2])
+            for _ in reads { gate.signal() }
+            for read in reads { #expect(try await read.value == [1]) }
+        }
+    }
+
+    @Test("A node does not start with the database of another cluster, also if it is new (C15)")
+    func otherCluster() async throws {
+        try await live(adding: [1])
+        disk.put(ListDisk().now.committed)
+        try await live(in: "other", adding: [7, 8])
+        #expect(await refusal().contains("but the log of this node to cluster"))
+        #expect(await refusal(in: "new").contains("but this node to no cluster yet"))
+        #expect(throws: StorageError.self) { try recover() }
+        #expect(disk.numbers == [7, 8])
+    }
+
+    @Test("The only voter says so if its log is older than its database, and a recovery keeps the state (C15, Q1)")
+    func olderLog() async throws {
+        try await live(adding: [1])
+        try copy("1", to: "copy")
+        try await live(adding: [2, 3, 4])
+        try copy("copy", to: "1")
+        let reason = await refusal()
+        #expect(reason.contains("does not have it") && reason.contains("only voter"), "\(reason)")
+        try recover()
+        try await live(adding: [5])
+        #expect(disk.numbers == [1, 2, 3, 4, 5])
+    }
+
+    @Test("A lost database is built again from a whole log; otherwise the only voter says what is missing (C15)")
+    func lostDatabase() async throws {
+        try await live(adding: [1, 2])
+        disk.put(ListDisk().now.committed)
+        try await live(adding: [3]) { try await $0.compact() }
+        #expect(disk.numbers == [1, 2, 3])
+        disk.put(ListDisk().now.committed)
+        let reason = await refusal()
+        #expect(reason.contains("database of the state machine is empty") && reason.contains("only voter"))
+        #expect(throws: StorageError.self) { try recover() }
+    }
+
+    @Test(
+        "A recovery keeps the writes that the database lacks, and the next start installs them (Q1, C13)",
+        arguments: [(0, false), (1, false), (2, true), (3, true)])
+    func recovery(databaseAge age: Int, isCompacted: Bool) async throws {
+        var versions = [disk.now.committed]
+        try await live(adding: [1])
+        versions.append(disk.now.committed)
+        try await live(adding: [2]) { node in if isCompacted { try await node.compact() } }
+        versions.append(disk.now.committed)
+        try await live(adding: [3, 4])
+        versions.append(disk.now.committed)
+        disk.put(versions[age])
+        try recover()
+        try await live(adding: [5])
+        try await live(adding: [6])
+        #expect(disk.numbers == [1, 2, 3, 4, 5, 6])
+    }
+
+    @Test("A backup is a copy of the state, and a restore replaces the database at the next start (S11, C13, Q1)")
+    func backup() async throws {
+        let file = directory.path + "/backup"
+        try await live(adding: [1, 2]) { node in
+            try await node.compact()
+            var bytes = Data()
+            try await node.backup().write { bytes += $0 }
+            try bytes.write(to: URL(filePath: file))
+            _ = try await node.propose(3)
+        }
+        var recovery = RaftRecovery(StoredList(disk), as: 1, storage: storage("new"))
+        recovery.addresses = ["memory:1"]
+        try recovery.restore(from: file)
+        #expect(disk.numbers == [1, 2, 3])
+        try await live(in: "new", adding: [4])
+        #expect(disk.numbers == [1, 2, 4])
+    }
+
+    // MARK: Three nodes
+
+    @Test("A follower whose database is too old serves nothing from it, and gets a copy (C15, S11)")
+    func followerBehind() async throws {
+        let nodes = try await cluster()
+        _ = try await nodes[2].propose(1)
+        let old = disks[2].now.committed
+        _ = try await nodes[2].propose(2)
+        try await nodes[2].compact()
+        await nodes[2].shutdown()
+        disks[2].put(old)
+        disks[2].fail(.install, with: StorageError(.io, "not now"))
+        let refusing = try await start(3)
+        await #expect(throws: RaftError.self) { try await refusing.query(0, .stale) }
+        try await refusing.wait(for: RaftCondition("a halt") { $0.halt != nil })
+        await refusing.shutdown()
+        disks[2].fail(.install, with: nil)
+        let again = try await start(3)
+        #expect(await eventually { (try? await again.query(0)) == [1, 2] })
+        #expect(disks[2].now.synced.numbers == [1, 2])
+        for node in [nodes[0], nodes[1], again] { await node.shutdown() }
+    }
+
+    @Test("A follower whose log is older than its database returns as another incarnation (C15, M10)")
+    func followerAhead() async throws {
+        let nodes = try await cluster()
+        _ = try await nodes[2].propose(1)
+        let before = await nodes[2].status().member
+        await nodes[2].shutdown()
+        try copy("3", to: "copy")
+        let second = try await start(3)
+        _ = try await second.propose(2)
+        await second.shutdown()
+        try copy("copy", to: "3")
+        let third = try await start(3)
+        #expect(await third.status().member.incarnation > before.incarnation)
+        _ = try await nodes[0].propose(3)
+        #expect(await eventually { (try? await third.query(0)) == [1, 2, 3] })
+        for node in [nodes[0], nodes[1], third] { await node.shutdown() }
+    }
+
+    @Test("A leader whose database is full hands over, and catches up when there is room again (C13)")
+    func fullLeader() async throws {
+        let nodes = try await cluster()
+        disk.fail(.commit, with: StorageError(.full, "no space left"))
+        #expect(try await nodes[1].propose(1) == 1)
+        let status = try await nodes[0].wait(for: RaftCondition("a handover") { $0.halt != nil && $0.role != .leader })
+        #expect(status.halt?.reason.hasSuffix("no space left") == true)
+        disk.fail(.commit, with: nil)
+        #expect(await eventually { (try? await nodes[0].query(0)) == [1] })
+        for node in nodes { await node.shutdown() }
+    }
+}
