@@ -161,6 +161,7 @@ struct BrokenMachineTests {
                 "equal-views: the state machine does not support snapshots",
                 "views-stay: the state machine does not support snapshots",
                 "restoring: the state machine does not support snapshots",
+                "equal-digests: the state machine does not support snapshots",
                 "damaged-views: the state machine does not support snapshots",
             ])
 

@@ -19,7 +19,7 @@ struct CrashStates {
     /// Does `work`, which changes files in `directory`, and records its system calls.
     /// - Parameters:
     ///   - recorder: if nil, this throws `CheckSkipped`.
-    ///   - scratchFiles: the names of files to ignore.
+    ///   - scratchFiles: the files to ignore, as patterns of the shell.
     static func record<Value>(
         in directory: String, with recorder: CrashRecorder?, ignoring scratchFiles: [String], _ work: () throws -> Value
     ) throws -> (value: Value, states: CrashStates) {
@@ -74,11 +74,13 @@ struct CrashStates {
     /// some is torn at a sector: data in any order, but names from the latest on, as in a journaling file system.
     /// - Parameters:
     ///   - start: the number of calls that had returned at least.
+    ///   - end: the number of calls that had returned at most; nil for all.
     ///   - most: the number of unsynced writes that are lost or torn one by one at each call.
     func powerLost(
-        from start: Int = 0, most: Int, using random: inout SeededRandom, _ visit: (State) throws -> Void
+        from start: Int = 0, through end: Int? = nil, most: Int, using random: inout SeededRandom,
+        _ visit: (State) throws -> Void
     ) rethrows {
-        for count in start...calls.count {
+        for count in start...(end ?? calls.count) {
             // The call at `count` may have begun.
             let begun = min(count + 1, calls.count)
             let loose = (0..<begun).filter { !isDurable($0, at: count) }

@@ -31,8 +31,16 @@ struct CrashedDisk {
         }
     }
 
+    /// The files that have a path. A directory whose name is lost takes its content with it.
     var image: DirectoryImage {
-        DirectoryImage(directories: Array(directories), files: names.compactMapValues { files[$0] })
+        func isReachable(_ path: String) -> Bool {
+            guard let slash = path.utf8.lastIndex(of: UInt8(ascii: "/")) else { return true }
+            let parent = String(path[..<slash])
+            return directories.contains(parent) && isReachable(parent)
+        }
+        return DirectoryImage(
+            directories: directories.filter(isReachable),
+            files: names.filter { isReachable($0.key) }.compactMapValues { files[$0] })
     }
 
     /// The inode of each file, by path.

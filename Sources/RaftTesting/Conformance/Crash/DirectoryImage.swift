@@ -36,7 +36,7 @@ struct DirectoryImage: Hashable, Sendable {
         return nil
     }
 
-    /// Reads the directory `root`, without the files in `skipping`.
+    /// Reads the directory `root`, without the files that match a pattern in `skipping`.
     init(of root: String, skipping: [String] = []) throws(ScratchError) {
         try read("", of: root, skipping: skipping)
     }
@@ -44,7 +44,7 @@ struct DirectoryImage: Hashable, Sendable {
     private mutating func read(_ prefix: String, of root: String, skipping: [String]) throws(ScratchError) {
         for name in ScratchDirectory.names(in: "\(root)/\(prefix)") {
             let path = prefix.isEmpty ? name : "\(prefix)/\(name)"
-            if skipping.contains(path) { continue }
+            if Self.matches(path, skipping) { continue }
             if FileIdentity(of: "\(root)/\(path)")?.isDirectory == true {
                 directories.append(path)
                 try read(path, of: root, skipping: skipping)
@@ -60,11 +60,13 @@ struct DirectoryImage: Hashable, Sendable {
         self.files = files
     }
 
-    /// Returns the image without some files.
-    func without(_ names: [String]) -> DirectoryImage {
-        var image = self
-        for name in names { image.files[name] = nil }
-        return image
+    /// Returns the image without the files that match one of these patterns of the shell.
+    func without(_ patterns: [String]) -> DirectoryImage {
+        DirectoryImage(directories: directories, files: files.filter { !Self.matches($0.key, patterns) })
+    }
+
+    private static func matches(_ path: String, _ patterns: [String]) -> Bool {
+        patterns.contains { fnmatch($0, path, 0) == 0 }
     }
 
     /// Returns, by path, the inodes that the files have in the directory `root`.

@@ -35,6 +35,8 @@ extension ConformanceProperty {
         "views-stay", "A snapshot does not change with later commands, even while another thread writes it.")
     package static let restoring = ConformanceProperty(
         "restoring", "Restoring replaces the whole state, and the restored state machine behaves like the original.")
+    package static let equalDigests = ConformanceProperty(
+        "equal-digests", "State machines that applied the same commands have the same digest, also after a restore.")
     package static let damagedViews = ConformanceProperty(
         "damaged-views", "A truncated, overlong or unreadable snapshot is refused. No input crashes the state machine.")
     package static let equalTimers = ConformanceProperty(

@@ -12,6 +12,15 @@ extension SnapshotView {
         try sink.flush()
         return bytes
     }
+
+    /// Returns the bytes from which the digest is computed.
+    func bytesForDigest(version: Int = .max) throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        let sink = SnapshotSink(pieceSize: 4096, version: version) { bytes.append(contentsOf: $0) }
+        try writeForDigest(to: sink)
+        try sink.flush()
+        return bytes
+    }
 }
 
 extension SnapshotSource {

@@ -14,6 +14,8 @@ import RaftPlatform
 /// in their order, so a state machine that depends on this order is found. Differences between processors, or between
 /// releases of Swift, cannot be found in one process. A decoder that crashes ends the test process: this too is a
 /// finding.
+///
+/// For a state machine that keeps its state on disk, use ``StoredMachineConformance`` instead.
 public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     /// The number of commands, and other settings.
     public var options: StateMachineConformanceOptions
@@ -80,6 +82,10 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             of: "state machine", seed: options.seed, properties, basics: [.equalOutputs, .equalStates], only: names
         ) { property in
             guard let check = checks.first(where: { $0.property == property }) else { return }
+            guard !(Machine.self is any StoredStateMachine.Type) else {
+                throw ConformanceFailure(
+                    property, "a stored state machine cannot be copied: test it with StoredMachineConformance")
+            }
             try await WorkerThread.run {
                 for run in 0..<options.runs {
                     try findShortestHistory(Array(0..<options.commands)) { positions in
@@ -100,7 +106,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
         var checks: [Check] = [
             (.refusals, { try $0.refusals() }),
             (.commandCodec, { try $0.commandCodec() }),
-            (.decoding, { try $0.decoding() }),
+            (.decoding, { try $0.decoding(using: $0.random) }),
             (.equalOutputs, { try $0.equalOutputs() }),
             (.equalStates, { try $0.equalStates() }),
             (.equalAnswers, { try $0.equalAnswers() }),
@@ -115,6 +121,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             (.equalViews, { try $0.equalViews() }),
             (.viewsStay, { try $0.viewsStay() }),
             (.restoring, { try $0.restoring() }),
+            (.equalDigests, { try $0.equalDigests() }),
             (.damagedViews, { try $0.damagedViews() }),
         ]
         if Machine.usesTime {
@@ -130,7 +137,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     }
 }
 
-/// The effort that the conformance suites of state machines make.
+/// The effort that the conformance suite of state machines makes.
 public struct StateMachineConformanceOptions: Sendable {
     /// The seed of all random choices.
     public var seed: UInt64 = 1
@@ -140,14 +147,6 @@ public struct StateMachineConformanceOptions: Sendable {
     public var commands = 300
     /// The number of byte strings that are decoded for each history.
     package var decodings = 400
-
-    // MARK: For durable state machines
-
-    /// Records system calls, so that the suite can cut the power at each of them, and let each of them fail. The
-    /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are skipped.
-    public var recorder: CrashRecorder?
-    /// The names of files whose content means nothing after the process has ended, such as a lock file.
-    public var scratchFiles: [String] = []
 
     public init() {}
 }

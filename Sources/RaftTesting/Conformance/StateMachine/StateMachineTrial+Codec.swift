@@ -1,20 +1,31 @@
 import RaftCore
 
-extension StateMachineTrial {
+/// A check that has commands. Both suites of state machines check their codec in the same way.
+protocol CodecTrial {
+    associatedtype Machine: StateMachine
+
+    /// The number of byte strings that are decoded.
+    var decodings: Int { get }
+    /// Returns the commands that can be encoded.
+    func loggedCommands() -> [Machine.Command]
+    func failure(_ message: String, history: [String]?) -> ConformanceFailure
+}
+
+extension CodecTrial {
     func commandCodec() throws {
         for (position, command) in loggedCommands().enumerated() {
             let bytes = try Machine.encoded(command)
             guard try Machine.encoded(command) == bytes else {
-                throw failure("\(command) is encoded differently the second time")
+                throw failure("\(command) is encoded differently the second time", history: [])
             }
             let decoded: Machine.Command
             do {
                 decoded = try decode(bytes, at: position % 8)
             } catch {
-                throw failure("\(command) cannot be decoded from its own bytes: \(error)")
+                throw failure("\(command) cannot be decoded from its own bytes: \(error)", history: [])
             }
             guard try Machine.encoded(decoded) == bytes else {
-                throw failure("\(command) became \(decoded) when it was encoded and decoded")
+                throw failure("\(command) became \(decoded) when it was encoded and decoded", history: [])
             }
         }
     }
@@ -27,10 +38,11 @@ extension StateMachineTrial {
         }
     }
 
-    mutating func decoding() throws {
+    func decoding(using random: SeededRandom) throws {
+        var random = random
         let encoded = loggedCommands().compactMap { try? Machine.encoded($0) }
-        for number in 0..<suite.options.decodings {
-            let bytes = number == 0 ? [] : damaged(encoded)
+        for number in 0..<decodings {
+            let bytes = number == 0 ? [] : random.damage(oneOf: encoded)
             let first = outcome(bytes, at: 0)
             for offset in [0, 1, 2, 4, 7] where outcome(bytes, at: offset) != first {
                 throw failure(
@@ -49,31 +61,37 @@ extension StateMachineTrial {
             return (try? Machine.encoded(command)) ?? []
         }.mapError { ErrorText("\($0)") }
     }
+}
 
+extension SeededRandom {
     /// Returns one of `samples` with a change, or random bytes.
-    mutating func damaged(_ samples: [[UInt8]]) -> [UInt8] {
-        guard !samples.isEmpty, random.chance(700) else {
-            return (0..<random.index(below: 64)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+    mutating func damage(oneOf samples: [[UInt8]]) -> [UInt8] {
+        guard !samples.isEmpty, chance(700) else {
+            return (0..<index(below: 64)).map { _ in UInt8(truncatingIfNeeded: next()) }
         }
-        var bytes = random.pick(samples)
-        switch random.index(below: 4) {
-        case 0: bytes = Array(bytes.prefix(random.index(below: bytes.count + 1)))
-        case 1 where !bytes.isEmpty: bytes[random.index(below: bytes.count)] ^= 1 << UInt8(random.index(below: 8))
-        case 2: bytes.append(UInt8(truncatingIfNeeded: random.next()))
+        var bytes = pick(samples)
+        switch index(below: 4) {
+        case 0: bytes = Array(bytes.prefix(index(below: bytes.count + 1)))
+        case 1 where !bytes.isEmpty: bytes[index(below: bytes.count)] ^= 1 << UInt8(index(below: 8))
+        case 2: bytes.append(UInt8(truncatingIfNeeded: next()))
         default:
             guard bytes.count >= 8 else { break }
             // This may be a length or a count.
-            let place = random.index(below: bytes.count - 3)
-            for offset in 0..<4 { bytes[place + offset] = random.chance(500) ? 0xFF : 0x7F }
+            let place = index(below: bytes.count - 3)
+            for offset in 0..<4 { bytes[place + offset] = chance(500) ? 0xFF : 0x7F }
         }
         return bytes
     }
+}
+
+extension StateMachineTrial: CodecTrial {
+    var decodings: Int { suite.options.decodings }
 
     mutating func queryDecoding() throws {
         let queries = try queries()
         let machine = try machine(after: commands())
         for _ in 0..<suite.options.decodings {
-            let bytes = damaged(queries)
+            let bytes = random.damage(oneOf: queries)
             guard answer(to: bytes, from: machine) == answer(to: bytes, from: machine) else {
                 throw failure("a query of the bytes \(bytes) got a different answer the second time")
             }

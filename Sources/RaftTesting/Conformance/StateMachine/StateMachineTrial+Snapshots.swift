@@ -16,6 +16,28 @@ extension StateMachineTrial {
         }
     }
 
+    /// `raftctl verify` compares members that have applied the log, and members that were restored.
+    func equalDigests() throws {
+        let commands = loggedCommands()
+        let half = commands.count / 2
+        func digest(_ machine: Machine) throws -> [UInt8] { try view(of: machine).bytesForDigest() }
+        let expected = try digest(machine(after: commands))
+        let again = try digest(machine(after: loggedCommands()))
+        guard again == expected else {
+            throw failure("`writeForDigest` of two state machines differs \(place(again, expected))")
+        }
+        for cut in [commands.count, half] {
+            var restored = suite.makeFirst()
+            try restored.restore(from: SnapshotSource(try view(of: machine(after: commands[..<cut])).bytes()))
+            if cut < commands.count { restored.advance(to: EntryPosition(index: 1, version: Machine.version)) }
+            for command in commands[cut...] { _ = try apply(command, to: &restored) }
+            let found = try digest(restored)
+            guard found == expected else {
+                throw failure("`writeForDigest` differs after a restore to command \(cut), \(place(found, expected))")
+            }
+        }
+    }
+
     func viewsStay() throws {
         let commands = loggedCommands()
         let half = commands.count / 2
@@ -121,7 +143,7 @@ extension StateMachineTrial {
         }
         let trials = min(suite.options.decodings, max(64, (64 << 20) / max(1, body.count)))
         for _ in 0..<trials {
-            let bytes = damaged([body])
+            let bytes = random.damage(oneOf: [body])
             let first = outcome(of: bytes)
             guard outcome(of: bytes, pieceSize: 1) == first else {
                 throw failure("restoring from the same \(bytes.count) bytes gave a different result the second time")

@@ -1,0 +1,130 @@
+public import RaftCore
+import RaftPlatform
+
+/// Tests a state machine that keeps its state on disk: its transactions, readers, snapshots and crashes.
+///
+/// ```swift
+/// var options = StoredMachineConformanceOptions()
+/// options.recorder = .systemCalls
+/// let suite = StoredMachineConformance(
+///     options: options, make: { directory in SQLiteStore(Jobs(), at: directory + "/jobs.db") },
+///     command: { random in .enqueue("job \(random.index(below: 9))") },
+///     state: { db in try String.fetchAll(db, sql: "SELECT name FROM job ORDER BY id") })
+/// try await suite.check().requireConformance()
+/// ```
+///
+/// The suite makes a log of random commands, in which time passes, timers run, and the version rises from 1 to the
+/// latest. It applies this log once with a commit after each entry. Every other run must give the same outputs, states,
+/// answers, timers and digests.
+public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
+    /// The number of commands, the recorder, and other settings.
+    public var options: StoredMachineConformanceOptions
+    let make: @Sendable (String) throws -> Machine
+    let command: @Sendable (inout SeededRandom) -> Machine.Command
+    let queries: [Machine.Query]
+    let state: @Sendable (Machine.Reader) throws -> any Equatable & Sendable
+
+    /// - Parameters:
+    ///   - make: Makes a state machine that has all its files in a directory, and does not open it. The directory is
+    ///     empty, or has the files of an earlier state machine.
+    ///   - command: Makes a command of any kind that clients propose, also one that is refused. It uses no other source
+    ///     of chance than the given one.
+    ///   - queries: Queries of every kind.
+    ///   - state: Returns everything that a reader can see. It may throw for a state that has no tables yet.
+    public init<State: Equatable & Sendable>(
+        options: StoredMachineConformanceOptions = StoredMachineConformanceOptions(),
+        make: @escaping @Sendable (_ directory: String) throws -> Machine,
+        command: @escaping @Sendable (inout SeededRandom) -> Machine.Command,
+        queries: [Machine.Query] = [],
+        state: @escaping @Sendable (Machine.Reader) throws -> State
+    ) {
+        self.options = options
+        self.make = make
+        self.command = command
+        self.queries = queries
+        self.state = { try state($0) }
+    }
+
+    /// All properties, in the order in which they are checked.
+    package var properties: [ConformanceProperty] { Self.checks.map(\.property) }
+
+    /// Checks every property, and goes on after a failure.
+    /// - Parameter names: The names of the properties to check; nil for all.
+    public func check(only names: [String]? = nil) async -> ConformanceReport {
+        await ConformanceReport(
+            of: "stored state machine", seed: options.seed, properties, basics: [.equalRuns, .reopening], only: names
+        ) { property in
+            if let check = Self.checks.first(where: { $0.property == property }) { try await run(check) }
+        }
+    }
+
+    /// Runs a check on a thread of its own. If a call of the state machine does not return, the thread is left behind.
+    private func run(_ check: Check) async throws {
+        let log = TrialLog()
+        let result = Shared<Result<Void, any Error>?>(nil)
+        WorkerThread {
+            result.value = Result {
+                try findShortestHistory(Array(0..<options.commands), attempts: 20) { positions in
+                    try StoredMachineTrial(self, check.property, positions: positions, log: log).run(check.run)
+                }
+            }
+        }.stop()
+        while result.value == nil {
+            let progress = log.progress
+            guard await wait(atMost: options.timeout, for: { result.value != nil || log.progress != progress }) else {
+                throw ConformanceFailure(
+                    check.property, "the last step did not end within \(options.timeout)", history: log.steps)
+            }
+        }
+        try result.value?.get()
+    }
+
+    private typealias Check = (
+        property: ConformanceProperty, run: @Sendable (StoredMachineTrial<Machine>) throws -> Void
+    )
+
+    private static var checks: [Check] {
+        let timers: [Check] = [(.timersMoveOn, { try $0.timersMoveOn() })]
+        let checks: [Check] = [
+            (.transactions, { try $0.transactions() }),
+            (.commandCodec, { try $0.commandCodec() }),
+            (.decoding, { try $0.decoding(using: $0.random) }),
+            (.equalRuns, { try $0.equalRuns() }),
+            (.batchSizes, { try $0.batchSizes() }),
+            (.refusedChangesNothing, { try $0.refusedChangesNothing() }),
+            (.stateRecords, { try $0.stateRecords() }),
+            (.reopening, { try $0.reopening() }),
+            (.rollingBack, { try $0.rollingBack() }),
+            (.installing, { try $0.installing() }),
+            (.failedInstall, { try $0.failedInstall() }),
+            (.viewsStay, { try $0.viewsStay() }),
+            (.readersSeeCommits, { try $0.readersSeeCommits() }),
+            (.readersStay, { try $0.readersStay() }),
+            (.temporaryMachine, { try $0.temporaryMachine() }),
+            (.closingInUse, { try $0.closingInUse() }),
+            (.powerCuts, { try $0.powerCuts() }),
+            (.syncAfterKill, { try $0.syncAfterKill() }),
+            (.stateOnFullDisk, { try $0.faults(isDiskFull: true) }),
+            (.stateOnFailingDisk, { try $0.faults(isDiskFull: false) }),
+        ]
+        return Machine.usesTime ? checks + timers : checks
+    }
+}
+
+/// The effort that the conformance suite of stored state machines makes, and its access to their files.
+public struct StoredMachineConformanceOptions: Sendable {
+    /// The seed of all random choices.
+    public var seed: UInt64 = 1
+    /// The number of commands in the log.
+    public var commands = 30
+    /// Records system calls, so that the suite can cut the power at each of them, and let each of them fail. The
+    /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are skipped.
+    public var recorder: CrashRecorder?
+    /// The files whose content means nothing after the process has ended, as patterns of the shell. The default is the
+    /// shared memory of SQLite.
+    public var scratchFiles = ["*-shm"]
+    /// The longest time for which the suite waits for one step.
+    public var timeout = Duration.seconds(60)
+
+    public init() {}
+}

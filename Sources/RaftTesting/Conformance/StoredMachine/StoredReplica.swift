@@ -1,0 +1,206 @@
+import RaftCore
+import RaftMembership
+
+/// An error that a call of the state machine under test has thrown.
+struct FailedMachineCall: Error, CustomStringConvertible {
+    let name: String
+    let cause: any Error
+
+    /// Whether a node makes the call again.
+    var isTemporary: Bool { (cause as? StorageError).map { $0.code == .full || $0.code == .locked } ?? false }
+    var description: String { "`\(name)` threw: \(cause)" }
+}
+
+/// An open state machine under test, which is called as a node calls it. It is closed with this object.
+final class StoredReplica<Machine: StoredStateMachine> {
+    typealias Records = [Int64: [UInt8]]
+
+    let directory: String
+    private(set) var machine: Machine
+    /// The position of the last commit. A check that opens existing files sets it.
+    var committed = 0 { didSet { applied = committed } }
+    /// The records of the last commit.
+    private(set) var records: Records = [:]
+    /// The records of the last commit or install that was tried. One that threw may have reached the disk.
+    private(set) var attemptedRecords: Records = [:]
+    private var applied = 0
+    private var isOpen = false
+    private let trial: StoredMachineTrial<Machine>
+
+    /// Opens `machine`, or else a state machine that the suite makes for `directory`.
+    init(_ trial: StoredMachineTrial<Machine>, in directory: String, _ machine: Machine? = nil) throws {
+        (self.trial, self.directory) = (trial, directory)
+        do {
+            self.machine = try machine ?? trial.suite.make(directory)
+        } catch {
+            throw FailedMachineCall(name: "make", cause: error)
+        }
+        records = try open()
+    }
+
+    deinit { if isOpen { machine.close() } }
+
+    func call<Value>(_ name: String, _ body: () throws -> Value) throws(FailedMachineCall) -> Value {
+        do { return try body() } catch { throw FailedMachineCall(name: name, cause: error) }
+    }
+
+    // MARK: Opening and closing
+
+    private func open() throws -> Records {
+        let found = try call("open") { try machine.open() }
+        isOpen = true
+        let records = Records(found.map { ($0.key, $0.value) }) { first, _ in first }
+        guard records.count == found.count else { throw trial.failure("`open` returned two records with one key") }
+        return records
+    }
+
+    func close() {
+        trial.log.add("close")
+        if isOpen { machine.close() }
+        isOpen = false
+    }
+
+    /// Opens the files with a new state machine, and checks that it has the last commit.
+    func reopen() throws {
+        if isOpen { close() }
+        trial.log.add("open again")
+        machine = try call("make") { try trial.suite.make(directory) }
+        let found = try open()
+        if let key = Set(found.keys).union(records.keys).sorted().first(where: { found[$0] != records[$0] }) {
+            let sizes = [found[key], records[key]].map { $0.map { "\($0.count) bytes" } ?? "nothing" }
+            throw trial.failure("`open` returned \(sizes[0]) for the record \(key), not what was stored (\(sizes[1]))")
+        }
+        applied = committed
+        try requireLastCommit()
+    }
+
+    // MARK: Transactions
+
+    /// Applies one entry, and returns the outcome of its command.
+    func apply(_ entry: StoredMachineTrial<Machine>.Entry) throws -> Machine.Outcome? {
+        let time = Machine.usesTime ? " at \(entry.position.time)" : ""
+        let version = Machine.version > 1 ? " in version \(entry.position.version)" : ""
+        trial.log.add("apply \(entry.command.map { "\($0)" } ?? "an entry without a command")\(time)\(version)")
+        applied += 1
+        machine.advance(to: entry.position)
+        guard let command = entry.command else { return nil }
+        return try call("apply") { try machine.outcome(of: command) }
+    }
+
+    /// Applies the entries up to a position, and compares their outcomes with those of the first run.
+    func apply(through position: Int) throws {
+        for entry in trial.entries[applied..<position] {
+            guard let outcome = try apply(entry), let expected = entry.outcome else { continue }
+            guard Machine.areEqual(outcome, expected) else {
+                throw trial.failure("the command gave \(outcome), and \(expected) on another node")
+            }
+        }
+    }
+
+    /// Commits with these changes of records, or with random ones.
+    func commit(_ changes: [StateRecord]? = nil) throws {
+        trial.log.add("commit")
+        let changes = changes ?? randomRecords(at: applied, mayDelete: true)
+        attemptedRecords = records
+        for change in changes { attemptedRecords[change.key] = change.value.isEmpty ? nil : change.value }
+        try call("commit") { try machine.commit(changes) }
+        (records, committed) = (attemptedRecords, applied)
+    }
+
+    /// Applies the entries up to a position as one batch.
+    func commit(through position: Int) throws {
+        try apply(through: position)
+        try commit()
+    }
+
+    /// Commits random batches up to the end of the log, and checks the state after each.
+    func finishLog() throws {
+        for position in trial.batches(from: committed, to: trial.end) {
+            try commit(through: position)
+            try requireLastCommit()
+        }
+    }
+
+    func rollback() {
+        trial.log.add("roll back")
+        machine.rollback()
+        applied = committed
+    }
+
+    func sync() throws {
+        trial.log.add("sync")
+        try call("sync") { try machine.sync() }
+    }
+
+    /// Returns a first record that no other commit has, and one more.
+    private func randomRecords(at position: Int, mayDelete: Bool) -> [StateRecord] {
+        let size = mayDelete && trial.random.chance(300) ? 0 : 1 + trial.random.index(below: 200)
+        return [
+            StateRecord(key: 0, value: Array("\(position) \(trial.random.next())".utf8)),
+            StateRecord(
+                key: Int64(trial.random.index(below: 5)) + 1, value: Array(repeating: UInt8(size), count: size)),
+        ]
+    }
+
+    // MARK: Snapshots
+
+    func view() throws -> any SnapshotView {
+        guard let view = try call("snapshot", { try machine.snapshot() }) else {
+            throw trial.failure("`snapshot` returned nil, so no other node could ever get this state")
+        }
+        return view
+    }
+
+    func snapshot() throws -> StoredSnapshot {
+        let view = try view()
+        return StoredSnapshot(
+            position: committed, bytes: try call("write") { try view.bytes(version: trial.version(at: committed)) })
+    }
+
+    /// Installs a snapshot, with new records.
+    /// - Parameters:
+    ///   - limit: The number of bytes after which the source fails; nil if it does not.
+    ///   - beforeEnd: Called when the state machine asks for the last byte.
+    func install(_ snapshot: StoredSnapshot, failingAfter limit: Int? = nil, beforeEnd: @escaping () -> Void = {})
+        throws
+    {
+        let fault = limit.map { ", which cannot be read from byte \($0) of \(snapshot.bytes.count) on" } ?? ""
+        trial.log.add("install the snapshot of entry \(snapshot.position)\(fault)")
+        let (bytes, version) = (snapshot.bytes, trial.version(at: snapshot.position))
+        var offset = 0
+        let source = SnapshotSource(count: UInt64(bytes.count), version: version) { count in
+            if offset == limit { throw StorageError(.damaged, "the snapshot has a wrong checksum") }
+            let isLast = offset == bytes.count - 1
+            if isLast { beforeEnd() }
+            let end = isLast ? bytes.count : min(offset + min(count, 1000), limit ?? bytes.count - 1)
+            defer { offset = end }
+            return Array(bytes[offset..<end])
+        }
+        let all = randomRecords(at: snapshot.position, mayDelete: false)
+        attemptedRecords = Records(uniqueKeysWithValues: all.map { ($0.key, $0.value) })
+        try call("install") { try machine.install(source, records: all) }
+        guard source.remaining == 0 else {
+            throw trial.failure("`install` returned without the last \(source.remaining) bytes of the snapshot")
+        }
+        (records, committed) = (attemptedRecords, snapshot.position)
+    }
+
+    // MARK: Comparing
+
+    func visibleState() throws -> VisibleState {
+        let timer = machine.nextTimer.map { "\((try? Machine.encoded($0.command)) ?? []) at \($0.deadline)" }
+        guard Machine.usesTime || timer == nil else {
+            throw trial.failure("the state machine has a timer, which never runs: add `static let usesTime = true`")
+        }
+        let view = try view()
+        let digest = try call("writeForDigest") { try view.bytesForDigest(version: trial.version(at: committed)) }
+        return VisibleState(reads: trial.suite.reads(of: machine), timer: timer ?? "none", digest: digest)
+    }
+
+    /// Checks that the state is that of the first run at the position of the last commit.
+    func requireLastCommit() throws {
+        if let difference = try visibleState().difference(from: trial.expected[committed]) {
+            throw trial.failure("after entry \(committed), \(difference)")
+        }
+    }
+}
