@@ -106,6 +106,7 @@ extension MachineApplier {
             if let call { keep(refusal, of: call) }
             return failAfterCommit(proposal, RaftError(refusal: refusal))
         }
+        if store != nil, error is TransactionLost { throw error }
         if store != nil, error.isTemporary { throw PostponedBatch(cause: error) }
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
         throw FailedCommand(reason: reason, proposal: proposal)

@@ -19,7 +19,8 @@ extension MachineApplier {
 
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
     ///
-    /// If it throws, the state is that of a commit, and `waiters` has all proposals that were not answered.
+    /// After `TransactionLost` it returns with a part of them. If it throws, the state is that of a commit, and
+    /// `waiters` has all proposals that were not answered.
     func applyAndCommit(_ batch: EntryBatch, _ waiters: inout WaiterQueue, to store: StateStore) throws {
         guard !batch.isEmpty, batch.lastIndex > state.applied else { return }
         let batch = batch.slice(from: max(batch.firstIndex, state.applied.next))
@@ -36,6 +37,12 @@ extension MachineApplier {
             outputs.discard()
             gauge.show(state.sessions)
             waiters = before
+            if error is TransactionLost {
+                guard last >= batch.firstIndex else {
+                    throw FailedCommand(reason: "the first command of a batch threw TransactionLost", proposal: nil)
+                }
+                return try applyAndCommit(batch.prefix(through: last), &waiters, to: store)
+            }
             guard let failed = error as? FailedCommand else { throw error }
             // The failed command may have done half of its work. Those before it are applied again, without it.
             if last >= batch.firstIndex, last < batch.lastIndex {

@@ -514,6 +514,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 }
                 if let store {
                     try applyAndCommit(batch, &waiters, to: store)
+                    if !batch.isEmpty, state.applied < batch.lastIndex {
+                        cached.insert(batch.slice(from: state.applied.next), at: cached.startIndex)
+                    }
                 } else {
                     try applyEntries(batch, &waiters)
                 }

@@ -55,6 +55,14 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     func close()
 }
 
+/// The error of a ``StoredStateMachine`` whose database has undone earlier commands of the batch, because of this one.
+///
+/// The node applies the earlier commands again and commits them. This command then begins the next batch, where it must
+/// not throw this error. So no command is applied more than twice.
+public struct TransactionLost: Error {
+    public init() {}
+}
+
 /// A piece of the framework's own state, which a ``StoredStateMachine`` stores unchanged in its transactions (rule C5).
 ///
 /// The records hold the last applied entry, the cluster, the version in use, and the client sessions.
