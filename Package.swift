@@ -24,10 +24,8 @@ let etcdProtocols: [Target.Dependency] = [
     .product(name: "NIOHTTP2", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
     .product(name: "SwiftProtobuf", package: "swift-protobuf", condition: .when(traits: ["Etcd"])),
 ]
-let grdb: [Target.Dependency] = [
-    .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"])),
-    .product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"])),
-]
+let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
+let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sockets: [Target.Dependency] = ["RaftSockets", "RaftTLS", nioCore, nioPosix]
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
@@ -105,6 +103,8 @@ let sources: [Target] = [
     plugin(
         "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
         in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
+    pluginPart("RaftSQL", ["RaftCore", sqlite], in: "Plugins/SQLite/SQL"),
+    pluginPart("RaftSQLite", ["RaftCore", "RaftCoding", "RaftSQL", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
 
 /// The modules that only other modules of this package import.
@@ -276,6 +276,11 @@ let package = Package(
     .target(
         name: name, dependencies: dependencies, path: path, exclude: ["README.md"] + exclude, packageAccess: false,
         swiftSettings: settings)
+}
+
+/// Returns one of several modules of a plugin.
+@MainActor func pluginPart(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {
+    .target(name: name, dependencies: dependencies, path: path, packageAccess: false, swiftSettings: settings)
 }
 
 func exampleModule(_ name: String, _ dependencies: [Target.Dependency], in path: String) -> Target {

@@ -60,7 +60,7 @@ match($0, /[^a-z]is no (text|number|name|valid|address|member|voter|frame|comman
     endsInState = words ~ /state[ "\\]*$/
     gsub(/(state|virtual|raftd new|kind in) machine|"machine( keyvalue)?"|[" ]machine:|clients, machine, /, "", words)
     if (words ~ /[ "(*“]machines?([^-a-z.\/(=]|\.[^a-z])/) complain("\"machine\": write \"state machine\" or \"host\"")
-    if (words ~ /[ "(*“]journals?[^a-z]/ && tolower(FILENAME $0) !~ /journal(d|ctl|[a-z]*tests)|tests\/system/)
+    if (words ~ /[ "(*“]journals?[^a-z_]/ && tolower(FILENAME $0) !~ /journal(d|ctl|[a-z]*tests)|tests\/system/)
         complain("\"journal\": write \"write-ahead log\", \"log\" or \"journald\"")
 }
 swift { texts += gsub(/"""/, "&") }

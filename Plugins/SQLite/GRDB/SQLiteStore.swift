@@ -1,0 +1,198 @@
+#if SQLite
+    import Foundation
+    public import GRDB
+    import RaftCoding
+    public import RaftCore
+    @_spi(SQLiteStore) import RaftSQL
+
+    /// The stored state machine that runs a ``SQLiteMachine`` on a database file.
+    ///
+    /// ```swift
+    /// let raft = try await Raft.start(SQLiteStore(Notes(), at: "data/notes.sqlite"), as: id, …)
+    /// let id = try await raft.propose("Buy milk")
+    /// let texts = try await raft.read { db in try String.fetchAll(db, sql: "SELECT text FROM note") }
+    /// ```
+    ///
+    /// Only the node calls its methods.
+    ///
+    /// `@unchecked Sendable`: reads use only constants. All other calls come one at a time, as `StoredStateMachine`
+    /// says.
+    public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, @unchecked Sendable {
+        public typealias Command = Machine.Command
+        public typealias Output = Machine.Output
+        public typealias Query = Machine.Query
+        public typealias Answer = Machine.Answer
+        public typealias Reader = Database
+
+        /// The timer of the last commit.
+        public private(set) var nextTimer: CommandTimer<Command>?
+        private let machine: Machine
+        private let database: ReplicatedDatabase<GRDBConnection>
+        /// The entry that is applied; nil before the first one, and after a rollback or an install.
+        private var entry: EntryPosition?
+        /// The version of the last migration; nil if it must be read from the database.
+        private var migratedVersion: Int?
+        /// The error of `beginNewCluster`, which the next commit throws.
+        private var failure: (any Error)?
+
+        /// Creates a store. The node opens or creates the database when it starts.
+        /// - Parameters:
+        ///   - machine: The migrations and commands.
+        ///   - path: The database file, on a local disk. Other files have names that begin with it.
+        ///   - writeAheadLimit: The size of SQLite's write-ahead log, in bytes, at which long reads are interrupted.
+        public convenience init(_ machine: Machine, at path: String, writeAheadLimit: Int = 256 << 20) {
+            self.init(
+                machine,
+                in: ReplicatedDatabase(at: path, logLimit: writeAheadLimit) { uri, isReadOnly in
+                    try GRDBConnection(uri, isReadOnly: isReadOnly) { try Machine.prepare($0) }
+                })
+        }
+
+        private init(_ machine: Machine, in database: ReplicatedDatabase<GRDBConnection>) {
+            self.machine = machine
+            self.database = database
+        }
+
+        public static var name: String { Machine.name }
+        public static var version: Int { Machine.version }
+        public static var usesTime: Bool { Machine.usesTime }
+        public static func version(of command: Command) -> Int { Machine.version(of: command) }
+        public var metrics: [StateMachineMetric] { database.metrics }
+
+        // MARK: Commands
+
+        public func advance(to entry: EntryPosition) { self.entry = entry }
+
+        public func apply(_ command: Command) throws -> Output {
+            guard let entry else { throw StorageError(.misuse, "call advance(to:) before apply(_:)") }
+            try migrate(to: entry.version)
+            do {
+                return try database.runCommand(at: entry.index, wallClock: Machine.date(of: command)?.sinceEpoch) {
+                    try $0.use { try machine.apply(command, in: $0, at: entry) }
+                }
+            } catch {
+                migratedVersion = nil
+                throw error
+            }
+        }
+
+        public func beginNewCluster(at wallClock: Duration) {
+            do {
+                try migrate(to: entry?.version ?? 1)
+                let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
+                try database.runCommand(at: .zero, wallClock: wallClock) {
+                    try $0.use { try machine.beginNewCluster(in: $0, at: date) }
+                }
+            } catch {
+                failure = error
+            }
+        }
+
+        public func commit(_ changes: [StateRecord]) throws {
+            if let failure { throw failure }
+            if let entry { try migrate(to: entry.version) }
+            let timer = try readTimer()
+            try database.commit(changes)
+            nextTimer = timer
+        }
+
+        public func rollback() {
+            database.rollback()
+            (entry, migratedVersion, failure) = (nil, nil, nil)
+        }
+
+        private func readTimer() throws -> CommandTimer<Command>? {
+            guard Machine.usesTime, try (1...max(1, Machine.version)).contains(presentVersion()) else { return nil }
+            return try database.inspect { connection in
+                do {
+                    return try connection.use(machine.nextTimer)
+                } catch let failure as SQLiteFailure where failure.isRefusal {
+                    throw StepFailed(description: "nextTimer(in:) failed: \(failure)")
+                }
+            }
+        }
+
+        /// Reads the timer of a state that this process has not written. At an error there is none: that must not keep
+        /// the node from voting, and the next commit reports it.
+        private func loadTimer() { nextTimer = try? readTimer() }
+
+        // MARK: Migrations
+
+        /// Runs the migrations that the database lacks. They wait for the next command or commit, which can throw.
+        private func migrate(to version: Int) throws {
+            while case let next = try presentVersion() + 1, next <= version {
+                do {
+                    try database.runSetup(step: next) { connection in
+                        try connection.use { db in
+                            try Machine.migrate(db, to: next)
+                            try db.execute(sql: "PRAGMA user_version = \(next)")
+                        }
+                    }
+                } catch let error where !(error is StorageError) {
+                    throw StepFailed(description: "the migration to version \(next) failed: \(error)")
+                }
+                migratedVersion = next
+            }
+        }
+
+        private func presentVersion() throws -> Int {
+            if let migratedVersion { return migratedVersion }
+            let version = try database.inspect { try $0.use { try Int.fetchOne($0, sql: "PRAGMA user_version") } } ?? 0
+            migratedVersion = version
+            return version
+        }
+
+        // MARK: Reads
+
+        public func withReader<Value>(_ body: (Database) throws -> Value) throws -> Value { try database.read(body) }
+        public func answer(_ query: Query) throws -> Answer { try withReader { try machine.answer(query, in: $0) } }
+
+        // MARK: Files
+
+        public func open() throws -> [StateRecord] {
+            let records = try database.open()
+            (entry, migratedVersion) = (nil, nil)
+            loadTimer()
+            return records
+        }
+
+        public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+            (entry, migratedVersion) = (nil, nil)
+            try database.install(source, records: records)
+            loadTimer()
+        }
+
+        public func sync() throws { try database.sync() }
+        public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
+        public func makeTemporary() -> SQLiteStore { SQLiteStore(machine, in: database.makeTemporary()) }
+        public func close() { database.close() }
+
+        // MARK: Outputs
+
+        public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws {
+            guard Output.self != Void.self else { return }
+            guard let output = output as? any Codable else { throw CommandRefused("a \(Output.self) is not Codable") }
+            try BinaryCoder.append(output, to: &bytes)
+        }
+
+        public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output {
+            if let nothing = () as? Output, Output.self == Void.self { return nothing }
+            guard let type = Output.self as? any Codable.Type,
+                let output = try BinaryCoder.decode(type, from: bytes) as? Output
+            else { throw CommandRefused("a \(Output.self) is not Codable") }
+            return output
+        }
+    }
+
+    /// The error for user code outside a command. It halts the state machine, and is never a refusal.
+    private struct StepFailed: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    extension Date {
+        /// The time since 1970 in whole milliseconds, as SQLite counts it; nil if a client has sent an absurd date.
+        fileprivate var sinceEpoch: Duration? {
+            Int64(exactly: (timeIntervalSince1970 * 1000).rounded()).map { .milliseconds($0) }
+        }
+    }
+#endif

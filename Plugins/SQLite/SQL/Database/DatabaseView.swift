@@ -1,0 +1,112 @@
+#if SQLite
+    import GRDBSQLite
+    import RaftCore
+    import Synchronization
+
+    /// The views of one database file.
+    final class ViewCounter: Sendable {
+        let count = Atomic(0)
+        let isClosed = Atomic(false)
+    }
+
+    /// One commit of a database, which a read transaction keeps until the view is released (rule S11).
+    final class DatabaseView: SnapshotView {
+        private let path: String
+        private let views: ViewCounter
+        private let connection: Mutex<RawConnection>
+
+        init(of path: String, countedIn views: ViewCounter) throws {
+            let connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: true)
+            sqlite3_busy_timeout(connection.handle, 1000)
+            // A table without row ids needs its collations to be opened, but a scan never calls them.
+            sqlite3_collation_needed(connection.handle, nil) { _, handle, _, name in
+                sqlite3_create_collation(handle, name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
+            }
+            try connection.pinLastCommit()
+            self.path = path
+            self.views = views
+            self.connection = Mutex(connection)
+            views.count.add(1, ordering: .relaxed)
+        }
+
+        deinit { views.count.subtract(1, ordering: .relaxed) }
+
+        func write(to sink: SnapshotSink) throws {
+            try use { try SQLiteSnapshot.write($0, to: sink, check: checkIsOpen) }
+        }
+
+        private func use(_ body: (RawConnection) throws -> Void) throws {
+            try withStorageErrors(at: path) { try connection.withLock { try body($0) } }
+        }
+
+        private func checkIsOpen() throws {
+            if views.isClosed.load(ordering: .relaxed) { throw StorageError.closed }
+        }
+
+        // MARK: The digest
+
+        /// Writes the schema, and the rows of each table in the order of their keys. The layout of pages differs
+        /// between nodes, so it is left out. So are indexes, and virtual tables, whose content is in ordinary ones.
+        func writeForDigest(to sink: SnapshotSink) throws {
+            try use { connection in
+                let schema = "SELECT type, name, sql FROM sqlite_schema WHERE name <> '_raft' ORDER BY type, name"
+                let tables = """
+                    SELECT name, wr FROM pragma_table_list
+                    WHERE schema = 'main' AND name <> '_raft'
+                    AND name IN (SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0)
+                    ORDER BY name
+                    """
+                for sql in ["PRAGMA user_version", "PRAGMA application_id", schema] {
+                    try writeRows(of: sql, on: connection, to: sink)
+                }
+                let table = try RawStatement(tables, on: connection.handle)
+                while try table.step() {
+                    let scan = try scan(of: table.text(at: 0), hasRowIDs: table.integer(at: 1) == 0, on: connection)
+                    try writeRows(of: scan, on: connection, to: sink)
+                }
+            }
+        }
+
+        /// Returns a query that reads the stored columns from the table's own tree, which needs no sorting.
+        private func scan(of table: String, hasRowIDs: Bool, on connection: RawConnection) throws -> String {
+            func quoted(_ name: String) -> String {
+                "\"" + name.unicodeScalars.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\""
+            }
+            func names(_ sql: String) throws -> String {
+                try connection.withStatement(sql) { rows in
+                    try rows.bind(table, at: 1)
+                    var names: [String] = []
+                    while try rows.step() { names.append(quoted(rows.text(at: 0))) }
+                    return names.joined(separator: ", ")
+                }
+            }
+            // Columns that are computed at each read may need functions that this connection does not have.
+            let columns = try names("SELECT name FROM pragma_table_xinfo(?1) WHERE hidden <> 2 ORDER BY cid")
+            if hasRowIDs { return "SELECT _rowid_, \(columns) FROM \(quoted(table)) NOT INDEXED" }
+            let key = try names("SELECT name FROM pragma_index_list(?1) WHERE origin = 'pk'")
+            return "SELECT \(columns) FROM \(quoted(table)) INDEXED BY \(key)"
+        }
+
+        /// Writes each value with its type and its length, and then a zero.
+        private func writeRows(of sql: String, on connection: RawConnection, to sink: SnapshotSink) throws {
+            let rows = try RawStatement(sql, on: connection.handle)
+            while try rows.step() {
+                try checkIsOpen()
+                for column in 0..<sqlite3_column_count(rows.handle) {
+                    let type = sqlite3_column_type(rows.handle, column)
+                    try sink.write(UInt8(type))
+                    switch type {
+                    case SQLITE_NULL: break
+                    case SQLITE_INTEGER: try sink.write(rows.integer(at: column))
+                    case SQLITE_FLOAT: try sink.write(sqlite3_column_double(rows.handle, column).bitPattern)
+                    default:
+                        let bytes = rows.bytes(at: column)
+                        try sink.write(UInt32(bytes.count))
+                        try sink.write(bytes)
+                    }
+                }
+            }
+            try sink.write(UInt8(0))
+        }
+    }
+#endif

@@ -1,0 +1,242 @@
+#if SQLite
+    import GRDBSQLite
+    public import RaftCore
+    import Synchronization
+
+    /// An SQLite database that keeps the contract of `StoredStateMachine`. A state machine passes its calls on to it.
+    ///
+    /// `@unchecked Sendable`: any thread may call ``read(_:)``, which uses only `readers`. All other calls come one at
+    /// a time, as that contract says.
+    @_spi(SQLiteStore)
+    public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
+        /// Opens a connection, and gives it the functions that the state machine needs.
+        ///
+        /// The database runs statements of its own on it. An authorizer must allow all outside the closures of commands
+        /// and reads. The hooks for commits, rollbacks and the write-ahead log belong to the database.
+        public typealias Connect = @Sendable (_ uri: String, _ isReadOnly: Bool) throws -> Connection
+
+        /// The objects that belong to one database file. An install replaces them.
+        private struct Writing {
+            let connection: Connection
+            let writer: BatchWriter
+            let checkpointer: Checkpointer
+            let views = ViewCounter()
+
+            func close() {
+                checkpointer.close()
+                writer.close()
+                connection.close()
+            }
+        }
+
+        /// The default size of the write-ahead log at which reads are interrupted, in bytes.
+        public static var defaultLogLimit: Int { 256 << 20 }
+
+        public let path: String
+        private let logLimit: Int
+        private let connect: Connect
+        private let readers: ReadConnections<Connection>
+        private var isTemporary = false
+        private var files: DatabaseFiles?
+        private var writing: Writing?
+
+        /// Creates the object, without touching any file.
+        /// - Parameters:
+        ///   - path: The database file. Other files have names that begin with it.
+        ///   - logLimit: The size of the write-ahead log at which reads are interrupted, in bytes.
+        ///   - connect: Opens a connection.
+        public init(at path: String, logLimit: Int = defaultLogLimit, connect: @escaping Connect) {
+            self.path = path
+            self.logLimit = logLimit
+            self.connect = connect
+            readers = ReadConnections(connect: connect)
+        }
+
+        deinit { close() }
+
+        // MARK: Opening and closing
+
+        /// Opens or creates the database, and returns the framework's records.
+        public func open() throws -> [StateRecord] {
+            guard sqlite3_libversion_number() >= 3_037_000, sqlite3_threadsafe() != 0 else {
+                let version = String(cString: sqlite3_libversion())
+                throw StorageError(
+                    .misuse, "SQLite \(version) cannot be used: install 3.37 or later, built for threads")
+            }
+            let files = try DatabaseFiles(locking: path)
+            self.files = files
+            do {
+                if isTemporary { try files.removeDatabase() }
+                try files.prepare()
+                try readers.replaceFiles { try startWriting(files) }
+                return try use { try $0.writer.records() }
+            } catch {
+                close()
+                throw error
+            }
+        }
+
+        /// Opens the writing connection, and returns the path for readers.
+        private func startWriting(_ files: DatabaseFiles) throws -> String {
+            try withStorageErrors(at: path) {
+                let connection = try connect(
+                    DatabaseFiles.uri(of: files.path) + "?vfs=\(CommandInputs.fileSystem)", false)
+                var writer: BatchWriter?
+                do {
+                    let opened = try BatchWriter(connection.handle, at: path)
+                    writer = opened
+                    try files.syncFolder()
+                    let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
+                    writing = Writing(connection: connection, writer: opened, checkpointer: checkpointer)
+                } catch {
+                    writer?.close()
+                    connection.close()
+                    throw error
+                }
+                return files.path
+            }
+        }
+
+        /// Returns an empty database beside this one, whose ``close()`` deletes its files.
+        public func makeTemporary() -> ReplicatedDatabase {
+            let temporary = ReplicatedDatabase(at: path + "-temporary", logLimit: logLimit, connect: connect)
+            temporary.isTemporary = true
+            return temporary
+        }
+
+        /// Closes the database, and interrupts its reads and views.
+        public func close() {
+            readers.close()
+            writing?.views.isClosed.store(true, ordering: .relaxed)
+            writing.take()?.close()
+            if isTemporary {
+                try? files?.removeDatabase()
+                try? files?.remove("-lock")
+            }
+            files = nil
+        }
+
+        private func use<Value>(_ body: (Writing) throws -> Value) throws -> Value {
+            guard let writing else { throw StorageError.closed }
+            return try withStorageErrors(at: path) { try body(writing) }
+        }
+
+        // MARK: Batches
+
+        /// Runs a command in the transaction of the batch, as if it had one of its own. If it throws, it changes
+        /// nothing.
+        /// - Parameters:
+        ///   - index: The command's entry, which seeds `random()` and `randomblob()`.
+        ///   - wallClock: The time since 1970 that `'now'` means. If it is nil, a command that needs it is refused.
+        ///   - body: Runs the statements. It throws errors of SQLite as ``SQLiteFailure``.
+        /// - Throws: an error that `apply` must pass on: `CommandRefused` for an error of SQLite that every node gets,
+        ///   `StorageError` for others, `TransactionLost`, or the error of `body`.
+        public func runCommand<Value>(at index: LogIndex, wallClock: Duration?, _ body: (Connection) throws -> Value)
+            throws
+            -> Value
+        {
+            try run(seed: index.rawValue, wallClock: wallClock, isSetup: false, body)
+        }
+
+        /// Runs a change that is not a command, such as a migration, like ``runCommand(at:wallClock:_:)``.
+        ///
+        /// A later command that throws may undo it, so check after each error whether it must run again.
+        public func runSetup(step: Int, _ body: (Connection) throws -> Void) throws {
+            try run(seed: ~UInt64(truncatingIfNeeded: step), wallClock: nil, isSetup: true, body)
+        }
+
+        private func run<Value>(seed: UInt64, wallClock: Duration?, isSetup: Bool, _ body: (Connection) throws -> Value)
+            throws -> Value
+        {
+            try use { writing in
+                try beginIfNeeded(writing)
+                do {
+                    return try writing.writer.run(seed: seed, wallClock: wallClock, isSetup: isSetup) {
+                        try body(writing.connection)
+                    }
+                } catch {
+                    writing.connection.forgetSchema()
+                    throw error
+                }
+            }
+        }
+
+        private func beginIfNeeded(_ writing: Writing) throws {
+            guard !writing.writer.isInTransaction else { return }
+            try writing.checkpointer.maintain(
+                pages: writing.writer.loggedPages, hasViews: writing.views.count.load(ordering: .relaxed) > 0,
+                interruptReads: readers.interrupt)
+            try writing.writer.begin()
+        }
+
+        /// Lends out the writing connection for reading. It sees the open transaction, if there is one.
+        /// - Throws: `StorageError` for each ``SQLiteFailure``.
+        public func inspect<Value>(_ body: (Connection) throws -> Value) throws -> Value {
+            try use { try body($0.connection) }
+        }
+
+        public func commit(_ changes: [StateRecord]) throws {
+            try use { writing in
+                try beginIfNeeded(writing)
+                try writing.checkpointer.check()
+                try writing.writer.commit(changes)
+            }
+        }
+
+        public func rollback() {
+            writing?.writer.rollback()
+            writing?.connection.forgetSchema()
+        }
+
+        public func sync() throws {
+            try use { writing in
+                try writing.checkpointer.check()
+                try writing.writer.sync()
+            }
+        }
+
+        // MARK: Reads and snapshots
+
+        /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.
+        public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
+
+        /// Returns a view of the last commit. The write-ahead log grows until it is released.
+        public func snapshot() throws -> any SnapshotView {
+            try use { try DatabaseView(of: files?.path ?? path, countedIn: $0.views) }
+        }
+
+        /// Replaces the database with that of a snapshot. Reads and views that have begun finish on the old files.
+        ///
+        /// If the files cannot be switched after the new one is complete, all calls throw until an install or a start
+        /// succeeds.
+        public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+            guard let files else { throw StorageError.closed }
+            try files.remove("-part")
+            try SQLiteSnapshot.writeFile(from: source, at: files.partPath) { connection in
+                try connection.execute("DELETE FROM _raft")
+                try RecordTable.store(records, in: connection)
+            }
+            try files.acceptPart()
+            // It is closed last: SQLite then sees that its file is gone, and makes no checkpoint.
+            let old = writing.take()
+            defer { old?.close() }
+            old?.checkpointer.wait()
+            try readers.replaceFiles {
+                try files.switchToNew()
+                return try startWriting(files)
+            }
+        }
+
+        /// The sizes of the files, and the version of SQLite.
+        public var metrics: [StateMachineMetric] {
+            func size(_ suffix: String) -> Double { Double(files?.size(of: suffix) ?? 0) }
+            return [
+                StateMachineMetric("sqlite_database_bytes", size(""), meaning: "The size of the database file."),
+                StateMachineMetric("sqlite_wal_bytes", size("-wal"), meaning: "The size of SQLite's write-ahead log."),
+                StateMachineMetric(
+                    "sqlite_version", Double(sqlite3_libversion_number()),
+                    meaning: "The version of SQLite, such as 3040001 for 3.40.1."),
+            ]
+        }
+    }
+#endif
