@@ -214,11 +214,12 @@ core: deps
 	@scripts/describe-core.sh
 
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
-# TABLE=keyvalue is for the key-value store.
+# TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes, and
+# TABLE=keyvalue is for the key-value store. ROWS chooses among their rows.
 bench: TABLE := standard
 bench: release
 	@$(SWIFT) build -c release --product raft-bench
-	@.build/release/raft-bench --table $(TABLE)
+	@.build/release/raft-bench --table $(TABLE) $(if $(ROWS),--rows $(ROWS))
 
 lint:
 	@$(SWIFT) format lint --strict --configuration .swift-format --recursive Package.swift \

@@ -128,7 +128,7 @@ let development: [Target] = [
         "raft-bench",
         core + [
             "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
-            "RaftProcesses", arguments, nioCore, nioPosix,
+            "RaftFiles", "RaftProcesses", arguments, nioCore, nioPosix,
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.

@@ -1,16 +1,28 @@
 #!/bin/bash
-# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about 16 minutes, in
+# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about 35 minutes, in
 # which nothing else should run.
 #
-# usage: scripts/measure-performance.sh DIRECTORY    on the disk to measure
+# usage: scripts/measure-performance.sh DIRECTORY [PART...]
+#
+# DIRECTORY is on the disk to measure. Each PART is one section of the page; by default all are measured.
+#
+#   comparison     with etcd; 6 minutes
+#   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 7 minutes
+#   large          the goals for throughput and tails, also with a million keys; 14 minutes
+#   growth         the cost of more keys, larger values and more nodes; 8 minutes
 #
 # Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its drawings
 # with them: scripts/show-performance.py DIRECTORY Sources/RaftDaemon/Documentation.docc/Performance.md
 #
 #   RUNS       the number of runs for each median; by default 5
+#   KEYS       the number of keys of the large state; by default 1000000
 #   BINARIES   the directory of raftd, with the traits TLS and Etcd, and raft-bench; by default they are built as for `make install`
 set -euo pipefail
-[ $# = 1 ] || { echo "usage: scripts/measure-performance.sh DIRECTORY" >&2; exit 64; }
+usage() { echo "usage: scripts/measure-performance.sh DIRECTORY [comparison|measurements|large|growth]..." >&2; exit 64; }
+[ $# -ge 1 ] || usage
+parts=("${@:2}")
+[ $# -gt 1 ] || parts=(comparison measurements large growth)
+for part in "${parts[@]}"; do [[ $part =~ ^(comparison|measurements|large|growth)$ ]] || usage; done
 mkdir -p "$1"
 results=$(cd "$1" && pwd)
 export TMPDIR=$results RUNS=${RUNS:-5} DURATION=2
@@ -32,8 +44,6 @@ if [ -z "${BINARIES:-}" ]; then
     done
 fi
 version=$("$binaries/raftd" --version)
-rm -rf "$results"/*.json "$results/certificates"
-scripts/make-certificates.sh --cluster bench --directory "$results/certificates" >/dev/null
 
 # Three processes with default settings, and values of 256 bytes. An option in the arguments replaces one from here.
 bench() {
@@ -43,47 +53,63 @@ bench() {
 recover() { "$binaries/raft-bench" --output json --scenario "$@"; }
 say() { printf '%(%H:%M:%S)T  %s\n' -1 "$*" >&2; }
 
-say "the comparison with etcd"
-BINARIES=$binaries scripts/etcd/compare.sh "$results" --rounds "$RUNS"
+measure_loads() {
+    rm -rf "$results"/{measurements.txt,default.json,no-snapshots.json,tcp.json,tls.json,memory.json,certificates}
+    scripts/make-certificates.sh --cluster bench --directory "$results/certificates" >/dev/null
 
-say "the parts of the limit"
-bench >"$results/limit.json"
-declare -A read_ratio=([writes]=0 [reads]=1)
-for workload in writes reads; do
-    say "$workload"
-    for clients in 1 4 16 64 256 1024; do
-        for _ in $(seq "$RUNS"); do bench --read-ratio "${read_ratio[$workload]}" --clients $clients; done
-    done >"$results/$workload.json"
-done
+    say "the parts of the limit"
+    bench >"$results/limit.json"
+    local -A read_ratio=([writes]=0 [reads]=1)
+    for workload in writes reads; do
+        say "$workload"
+        for clients in 1 4 16 64 256 1024; do
+            for _ in $(seq "$RUNS"); do bench --read-ratio "${read_ratio[$workload]}" --clients $clients; done
+        done >"$results/$workload.json"
+    done
 
-say "half of the highest load, and the cost of single settings"
-read -r clients rate < <(python3 -c '
-import json, statistics, sys
-runs = [json.loads(line) for line in sys.stdin]
-rate, clients = max((statistics.median(run["ops_s"] for run in runs if run["clients"] == count), count)
-                    for count in {run["clients"] for run in runs})
-print(clients, int(rate / 2))' <"$results/writes.json")
-for _ in $(seq "$RUNS"); do
-    bench --no-limit --clients "$clients" --rate "$rate" >>"$results/half.json"
-    bench --no-limit --clients 64 >>"$results/default.json"
-    RAFTD_RAFT_SNAPSHOT_ENTRIES=0 RAFTD_RAFT_SNAPSHOT_BYTES=0 \
-        bench --no-limit --clients 64 >>"$results/no-snapshots.json"
-    bench --no-limit --clients 64 --transport tcp >>"$results/tcp.json"
-    bench --no-limit --clients 64 --transport tcp --certificates "$results/certificates" >>"$results/tls.json"
-    bench --no-limit --clients 64 --storage memory >>"$results/memory.json"
-done
+    say "the cost of single settings"
+    for _ in $(seq "$RUNS"); do
+        bench --no-limit --clients 64 >>"$results/default.json"
+        RAFTD_RAFT_SNAPSHOT_ENTRIES=0 RAFTD_RAFT_SNAPSHOT_BYTES=0 \
+            bench --no-limit --clients 64 >>"$results/no-snapshots.json"
+        bench --no-limit --clients 64 --transport tcp >>"$results/tcp.json"
+        bench --no-limit --clients 64 --transport tcp --certificates "$results/certificates" >>"$results/tls.json"
+        bench --no-limit --clients 64 --storage memory >>"$results/memory.json"
+    done
 
-say "recoveries"
-{
-    recover failover --repeat $((10 * RUNS))
-    recover restart --repeat "$RUNS" --keys 100000 --entries 1000000
-    recover catch-up --repeat "$RUNS" --keys 16384
-} >"$results/recoveries.json"
+    say "recoveries"
+    {
+        recover failover --runs $((10 * RUNS))
+        recover restart --runs "$RUNS" --keys 100000 --entries 1000000
+    } >"$results/recoveries.json"
+}
 
-processor=$(awk -F ': ' '/^model name/ { print $2; exit }' /proc/cpuinfo)
-memory=$(awk '/^MemTotal/ { printf "%.0f", $2 / 1048576 }' /proc/meminfo)
-cat >"$results/system.txt" <<END
+# Prints the rows as they come, because they take minutes.
+measure_table() {
+    rm -f "$results/$1.json"
+    "$binaries/raft-bench" --table "$1" --runs "$RUNS" --keys "${KEYS:-1000000}" --save "$results/$1.json" >&2
+}
+
+describe_host() {
+    processor=$(awk -F ': ' '/^model name/ { print $2; exit }' /proc/cpuinfo)
+    memory=$(awk '/^MemTotal/ { printf "%.0f", $2 / 1048576 }' /proc/meminfo)
+    cat <<END
 Measured on $(date +%F): ${version/raftd/swift-raft}, commit $(git rev-parse --short HEAD || echo unknown). The host has
 $(nproc) cores (${processor:-$(uname -m)}), $memory GiB of memory, $file_system on its disk, and Linux $(uname -r | cut -d . -f 1,2).
 END
+}
+
+for part in "${parts[@]}"; do
+    say "$part"
+    case $part in
+    comparison)
+        rm -f "$results/comparison.json"
+        BINARIES=$binaries scripts/etcd/compare.sh "$results" --rounds "$RUNS"
+        continue
+        ;;
+    measurements) measure_loads ;;
+    large | growth) measure_table "$part" ;;
+    esac
+    describe_host >"$results/$part.txt"
+done
 scripts/show-performance.py "$results"

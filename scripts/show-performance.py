@@ -4,7 +4,8 @@
 usage: scripts/show-performance.py DIRECTORY [PAGE]
 
 DIRECTORY has the results. PAGE is Performance.md: the tables for which there are results are replaced, and the drawings
-beside it, which the README shows too. Drawing needs matplotlib.
+beside it, which the README shows too. Drawing needs matplotlib. The files large.json and growth.json can also come
+from `raft-bench --table large --save DIRECTORY/large.json`, and likewise for growth.
 """
 import json
 import pathlib
@@ -75,16 +76,81 @@ def show_comparison():
     table("Watches and failover", ["", "raftd", etcd, "ratio"], rows)
 
 
-def draw_comparison(folder):
+def draw(name, lines, *options):
+    """Draws results into the file performance-NAME.svg beside the page, if there is a page."""
+    if page:
+        plot = pathlib.Path(__file__).with_name("plot-performance.py")
+        subprocess.run([plot, *options, page.parent / f"performance-{name}.svg", "/dev/stdin"],
+                       input="\n".join(map(json.dumps, lines)), text=True, check=True)
+
+
+def draw_comparison():
     for workload in "writes", "reads":
-        lines = [line for _, ours, others in compared("go", workload) for line in ours + others]
-        subprocess.run(
-            [pathlib.Path(__file__).with_name("plot-performance.py"), folder / f"performance-{workload}.svg", "/dev/stdin"],
-            input="\n".join(map(json.dumps, lines)), text=True, check=True)
+        draw(workload, [line for _, ours, others in compared("go", workload) for line in ours + others])
+
+
+def number(value):
+    """Returns a number with two or three digits that count."""
+    if value is None:
+        return "not measured"
+    return f"{value:,.0f}" if value >= 100 else f"{value:.{3 if value >= 10 else 2}g}"
+
+
+def latest(name):
+    """Returns the rows of a table of raft-bench. A row that was measured again replaces the earlier one."""
+    return list({(line["row"], line["workload"]): line for line in read(name)}.values())
+
+
+def describe_host(name):
+    if (results / f"{name}.txt").exists():
+        text.append((results / f"{name}.txt").read_text())
+
+
+def measured(line):
+    """Returns the value of a row. Failed operations are not part of it, so they are named."""
+    errors = sum(count for key, count in line["details"].items() if key.endswith("errors"))
+    return f"{number(line['value'])} {line['unit']}" + (f", and {errors:,} errors" if errors else "")
+
+
+def goal(line):
+    if "at_least" in line:
+        return f"at least {line['at_least']:g}" + ("" if line["value"] >= line["at_least"] else ": not reached")
+    return f"at most {line['at_most']:g}" + ("" if line["value"] <= line["at_most"] else ": not reached")
+
+
+def show_large():
+    describe_host("large")
+    lines = latest("large")
+    table("Goals", ["", "measured", "goal"],
+          [[line["workload"], measured(line), goal(line)] for line in lines])
+    tails = [{key: line["details"][prefix + key] for key in line["details"] if prefix + key in line["details"]}
+             for line in lines for prefix in ("", "small_") if prefix + "snapshots" in line["details"]]
+    if tails:
+        table("Tails", ["keys", "writes/s", "latency in ms", "seconds", "snapshots of each node", "the last one in MB"], [
+            [f"{tail['keys']:,}", f"{tail['ops_s']:,.0f}", f"{number(tail['p50_ms'])} / {number(tail['p99_ms'])}",
+             f"{tail['duration_s']:,.0f}", f"{tail['snapshots']}", number(tail["snapshot_mb"])]
+            for tail in sorted(tails, key=lambda tail: tail["keys"])])
+        draw("timeline", lines, "--timeline")
+        text.append("![The latency of writes over time, with the snapshots of each node marked](performance-timeline.svg)\n")
+
+
+def show_growth():
+    describe_host("growth")
+    lines = latest("growth")
+    draw("growth", lines, "--growth")
+    text.append("![Writes per second and processor time, against keys, size of values and nodes](performance-growth.svg)\n")
+    head = ["clients", "writes/s", "latency in ms", "processor time in µs", "bytes to disk", "leader's memory in MB"]
+    for row, title, name in (("keys", "More keys", "keys"), ("size", "Larger values", "bytes"),
+                             ("nodes", "More nodes", "nodes")):
+        if runs := [line["details"] for line in lines if line["row"] == row]:
+            table(title, [name, *head], [
+                [f"{run[row]:,}", f"{run['clients']:,}", spread([{"ops_s": run[key]} for key in ("lowest", "ops_s", "highest")]),
+                 f"{number(run['p50_ms'])} / {number(run['p99_ms'])}",
+                 *(number(run[key]) for key in ("cpu_us", "disk_bytes", "leader_mb"))] for run in runs])
 
 
 def show_measurements():
-    text.append((results / "system.txt").read_text())
+    describe_host("measurements")
     for workload in "writes", "reads":
         rows = []
         for clients in sorted({line["clients"] for line in read(workload)}):
@@ -93,14 +159,9 @@ def show_measurements():
             rows.append([f"{clients:,}", spread(ours), latency(ours), f"{share * 100:.0f} %"])
         table(workload.capitalize(), ["clients", f"{workload}/s", "latency in ms", "of the limit"], rows)
 
-    half = read("half")
-    table(
-        "Writes at half of the highest load", ["clients", "writes/s", "latency in ms: median / 99 % / 99.9 %"],
-        [[f"{half[0]['clients']:,}", spread(half), latency(half, "p50_us", "p99_us", "p999_us")]])
-
     default = throughput(read("default"))
-    table("Costs", ["64 clients", "writes/s", "relative", "latency in ms: median / 99 % / 99.9 %"], [
-        [name, spread(lines), f"{throughput(lines) / default * 100:.0f} %", latency(lines, "p50_us", "p99_us", "p999_us")]
+    table("Costs", ["64 clients", "writes/s", "relative", "latency in ms"], [
+        [name, spread(lines), f"{throughput(lines) / default * 100:.0f} %", latency(lines)]
         for name, lines in (
             ("default settings", read("default")), ("without snapshots", read("no-snapshots")),
             ("TCP between the nodes", read("tcp")), ("TCP with TLS between the nodes", read("tls")),
@@ -122,7 +183,9 @@ def show_measurements():
 
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
 parts = [part for part in (("comparison", "comparison.json", show_comparison),
-                           ("measurements", "system.txt", show_measurements)) if (results / part[1]).exists()]
+                           ("measurements", "measurements.txt", show_measurements),
+                           ("large", "large.json", show_large),
+                           ("growth", "growth.json", show_growth)) if (results / part[1]).exists()]
 if not parts:
     sys.exit(f"show-performance: {results} has no results")
 for name, _, show in parts:
@@ -133,5 +196,5 @@ for name, _, show in parts:
         section = "\n".join([f"{start}\n", *text, end])
         page.write_text(re.sub(f"{start}.*?{end}", lambda _: section, page.read_text(), flags=re.DOTALL))
     print("\n".join(text))
-if page and (results / "comparison.json").exists():
-    draw_comparison(page.parent)
+if (results / "comparison.json").exists():
+    draw_comparison()

@@ -14,13 +14,13 @@ struct KeyValueTableTests {
 
     @Test("A row says whether it has reached its goal")
     func printing() throws {
-        let result = KeyValueResult("a case", 1234.5, unit: "ms", goal: .atMost(50), details: [("other_mb", -0.126)])
+        let result = TableRow("a case", 1234.5, unit: "ms", goal: .atMost(50), details: [("other_mb", -0.126)])
         #expect(result.text == "| a case | 1,235 ms | at most 50: MISSED | other_mb -0.13 |")
         #expect(
-            try result.json(of: .readAll, keys: 10).line()
-                == #"{"at_most":50,"details":{"other_mb":-0.126},"keys":10,"row":"read-all","unit":"ms","#
+            try result.json(of: "read-all").line()
+                == #"{"at_most":50,"details":{"other_mb":-0.126},"row":"read-all","unit":"ms","#
                 + #""value":1234.5,"workload":"a case"}"#)
         #expect(
-            KeyValueResult("a case", 0.95, unit: "×", goal: .atLeast(0.9), details: []).text.contains("0.9: reached"))
+            TableRow("a case", 0.95, unit: "×", goal: .atLeast(0.9), details: []).text.contains("0.9: reached"))
     }
 }

@@ -12,7 +12,7 @@ struct ResultTests {
             parameters: BenchParameters(level: .processes, clients: 64, rate: rate),
             measurement: Measurement(
                 latency: latency, seconds: 2, errors: 1, firstError: "refused",
-                usage: Usage(processorSeconds: 1, residentBytes: nil, flushes: nil)),
+                usage: Usage(processorSeconds: 1, residentBytes: nil, disk: nil)),
             limit: limit)
     }
 

@@ -70,19 +70,25 @@ struct RaftBench: AsyncParsableCommand {
     var traceLevel: TraceLevel?
     @Option(help: "The format of the results: text or json.")
     var output = OutputFormat.text
+    @Option(help: "A file to which each result is also appended as a line of JSON.")
+    var save: String?
     @Option(
         defaultAsFlag: TableKind.standard,
         help: """
             Runs several benchmarks and prints a table in Markdown: standard; durable for loads and recoveries of \
-            three processes with storage on disk; or keyvalue for the time and memory of ranges, watches, compaction \
-            and leases.
+            three processes with storage on disk; large for the goals of throughput and tail latency, also with a \
+            large state; growth for the cost of more keys, larger values and more nodes; or keyvalue for the time \
+            and memory of ranges, watches, compaction and leases.
             """)
     var table: TableKind?
     @Option(
         parsing: .upToNextOption,
-        help: "The rows of --table keyvalue. Default: all. The row puts runs three loads of --duration, by default 60s."
-    )
-    var rows: [KeyValueTable.Row] = []
+        help: """
+            The rows to measure. Default: all. Table large: \(names(LargeTable.Row.self)). Table growth: \
+            \(names(GrowthTable.Row.self)). Table keyvalue: \(names(KeyValueTable.Row.self)); puts runs three loads \
+            of --duration, by default 60s.
+            """)
+    var rows: [String] = []
     @Option(
         help: """
             Measures a recovery instead of a load. failover: the time from a crash of the leader to the next \
@@ -91,14 +97,23 @@ struct RaftBench: AsyncParsableCommand {
             """)
     var scenario: Scenario.Kind?
     @Option(
-        name: .customLong("repeat"), help: "The number of repetitions of a scenario. Default: 10 for failover, else 3.")
-    var repetitions: Int?
+        help: """
+            The number of runs for each median of a table or a scenario. Default: 5 for a table, 10 for failover, \
+            else 3.
+            """)
+    var runs: Int?
     @Option(
         help: """
-            The number of keys in the snapshot of a scenario, or in the store of --table keyvalue. Default: 10000 for \
-            restart, 1024 for catch-up, 100000 for the table.
+            The number of keys, with --level processes. Each gets a value before the measurement. Default: 10000; \
+            1024 for catch-up, 100000 for --table keyvalue, 1000000 for the tables large and growth.
             """)
     var keys: Int?
+    @Option(
+        help: """
+            Goes on after --duration until each node has written this number of snapshots. The JSON then has the \
+            latency over time. Default: 0, or 10 for the tails of --table large.
+            """)
+    var snapshots: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
     @Flag(inversion: .prefixedNo, help: "Also measures the maximum throughput of this host.")
@@ -140,34 +155,63 @@ struct RaftBench: AsyncParsableCommand {
     func run() async throws {
         try require(table == nil || scenario == nil, "use either --table or --scenario, not both")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
-        try require(rows.isEmpty || table == .keyvalue, "--rows needs --table keyvalue")
+        try require((1...10_000).contains(runs ?? 1), "--runs must be between 1 and 10000")
+        let printer = Printer(format: output, file: save)
+        // A wrong path must not cost the first measurement.
+        try printer.append("")
+        if let table { return try await run(table, printer: printer) }
+        try require(rows.isEmpty, "--rows needs --table")
+        try require(runs == nil || scenario != nil, "--runs needs --table or --scenario")
+        try require(snapshots == nil || scenario == nil, "use either --snapshots or --scenario, not both")
         let runner = BenchRunner(measuresLimit: limit)
-        let tables = BenchTable(runner: runner, output: output)
-        switch table {
-        case .standard: return try await tables.runStandard(duration: duration ?? 3)
-        case .durable: return try await tables.runDurable(duration: duration ?? 3)
-        case .keyvalue:
-            return try await KeyValueTable(keys: keys ?? 100_000, duration: duration ?? 60)
-                .run(rows.isEmpty ? KeyValueTable.Row.allCases : rows, output: output)
-        case nil: break
-        }
         let level = level ?? (scenario == nil ? .inprocess : .processes)
+        try require(keys == nil || level == .processes, "--keys needs --level processes")
         let storage = storage ?? (scenario == nil ? .memory : .lmdb)
         let transport = transport ?? (level == .inprocess ? .memory : .unix)
         let sink = traceSink ?? (level == .processes || traceLevel != nil ? .raftd : .none)
         let parameters = BenchParameters(
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
-            clients: clients, size: size ?? 16, readRatio: readRatio, duration: duration ?? 5,
+            clients: clients, size: size ?? 16, keys: keys ?? 10_000, readRatio: readRatio, duration: duration ?? 5,
+            snapshots: snapshots ?? 0,
             operations: operations, rate: rate, batch: batch, isQueued: queued,
             tracing: TraceParameters(sink: sink, level: traceLevel ?? .info))
         if let scenario {
             let result = try await runner.run(
                 Scenario(
-                    scenario, of: parameters, size: size, repetitions: repetitions, keys: keys, entries: entries))
-            return try output.show(result.text, result.json)
+                    scenario, of: parameters, size: size, repetitions: runs, keys: keys, entries: entries))
+            return try printer.show(result.text, result.json)
         }
-        let result = try await runner.run(parameters)
-        try output.show(result.text, result.json)
+        var result = try await runner.run(parameters)
+        if limit, storage == .lmdb { result.diskBandwidth = try BandwidthProbe().run() }
+        try printer.show(result.text, result.json)
+    }
+
+    private func run(_ table: TableKind, printer: Printer) async throws {
+        let isFixed = table == .standard || table == .durable
+        try require(!isFixed || (rows.isEmpty && keys == nil), "--table \(table) takes neither --rows nor --keys")
+        try require(runs == nil || (table != .standard && table != .keyvalue), "--table \(table) takes no --runs")
+        try require(snapshots == nil || table == .large, "--table \(table) takes no --snapshots")
+        let loads = BenchTable(runner: BenchRunner(measuresLimit: limit), printer: printer)
+        let runs = runs ?? 5
+        switch table {
+        case .standard: try await loads.runStandard(duration: duration ?? 3)
+        case .durable: try await loads.runDurable(duration: duration ?? 3, runs: runs)
+        case .large:
+            try await LargeTable(
+                keys: keys ?? 1_000_000, runs: runs, duration: duration ?? 2, snapshots: snapshots ?? 10
+            )
+            .run(LargeTable.Row.named(rows), printer: printer)
+        case .growth:
+            try await GrowthTable(keys: keys ?? 1_000_000, runs: runs, duration: duration ?? 2)
+                .run(GrowthTable.Row.named(rows), printer: printer)
+        case .keyvalue:
+            try await KeyValueTable(keys: keys ?? 100_000, duration: duration ?? 60)
+                .run(KeyValueTable.Row.named(rows), printer: printer)
+        }
+    }
+
+    private static func names(_ rows: (some TableRowName).Type) -> String {
+        rows.allCases.map(\.rawValue).joined(separator: ", ")
     }
 
     private static func seconds(_ text: String) throws -> Double {

@@ -7,7 +7,9 @@ enum StorageKind: String, CaseIterable, ExpressibleByArgument, Sendable { case m
 /// The transport between the nodes.
 enum TransportKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, unix, tcp }
 /// The benchmarks of a table.
-enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable { case standard, durable, keyvalue }
+enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable {
+    case standard, durable, large, growth, keyvalue
+}
 /// The format of the results.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument, Sendable { case text, json }
 
@@ -22,10 +24,14 @@ struct BenchParameters: Hashable, Sendable {
     var clients = 1
     /// The size in bytes of a command (`inprocess`) or of a value (`processes`).
     var size = 16
+    /// The number of keys, with `processes`. Each has a value before the measurement.
+    var keys = 10_000
     /// The share of operations that are linearizable reads.
     var readRatio = 0.0
     /// The duration of the measurement in seconds, without the warm-up.
     var duration = 5.0
+    /// The number of snapshots that each node must finish before the measurement ends, even after `duration`.
+    var snapshots = 0
     /// The number of operations, or nil to run for `duration`.
     var operations: Int?
     /// The number of operations that all clients together start in a second, or nil if each starts its next one at
@@ -48,6 +54,11 @@ struct BenchParameters: Hashable, Sendable {
         try require((1...9).contains(nodes), "--nodes must be between 1 and 9")
         try require((1...60_000).contains(clients), "--clients must be between 1 and 60000")
         try require((1...1 << 20).contains(size), "--size must be between 1 and 1048576 bytes")
+        try require((1...100_000_000).contains(keys), "--keys must be between 1 and 100000000")
+        try require((0...10_000).contains(snapshots), "--snapshots must be between 0 and 10000")
+        try require(
+            snapshots == 0 || (level == .processes && storage == .lmdb && readRatio < 1),
+            "--snapshots needs --level processes, --storage lmdb, and writes")
         try require((0...1).contains(readRatio), "--read-ratio must be between 0 and 1")
         try require(
             level == .inprocess || transport != .memory,

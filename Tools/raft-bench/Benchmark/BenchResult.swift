@@ -6,6 +6,8 @@ struct BenchResult: Sendable {
     var measurement: Measurement
     /// The limit of this host, or nil if it was not measured.
     var limit: Limit?
+    /// The bytes per second that the disk can store, or nil if that was not measured.
+    var diskBandwidth: Double?
 
     /// The throughput relative to the limit. Nil with a rate, because the limit is that of clients that never pause.
     var ratio: Double? {
@@ -19,9 +21,22 @@ struct BenchResult: Sendable {
         return [latency.median, latency.p99, latency.p999, latency.longest].map { Double($0) / 1000 }
     }
 
+    /// The bytes that one node writes to its disk for one write; nil if they were not counted.
+    var diskBytes: Double? {
+        let writes = Double(measurement.latency.count) * (1 - parameters.readRatio)
+        guard writes > 0, let disk = measurement.usage.disk else { return nil }
+        return Double(disk.writtenBytes) / Double(parameters.nodes) / writes
+    }
+
+    /// The number of snapshots that every node has finished.
+    var snapshotRounds: Int {
+        (1...parameters.nodes).map { node in measurement.snapshots.count { $0.node == node } }.min() ?? 0
+    }
+
     var json: JSONResult {
         let usage = measurement.usage
         var json = JSONResult(objects: ["limit": limit?.parts ?? [:]])
+        if parameters.snapshots > 0 { json.series["timeline"] = measurement.series }
         json.texts = [
             "level": parameters.level.rawValue, "storage": parameters.storage.rawValue,
             "transport": parameters.transportName, "trace_sink": parameters.tracing.sink.rawValue,
@@ -30,12 +45,16 @@ struct BenchResult: Sendable {
         let counts: [String: Int?] = [
             "nodes": parameters.nodes, "clients": parameters.clients, "size": parameters.size,
             "batch": parameters.batch, "operations": Int(measurement.latency.count), "errors": measurement.errors,
-            "rss_bytes": usage.residentBytes.map { Int($0) }, "fsyncs": usage.flushes.map { Int($0) },
+            "rss_bytes": usage.residentBytes.map { Int($0) }, "fsyncs": usage.disk.map { Int($0.flushes) },
+            "keys": parameters.level == .processes ? parameters.keys : nil,
+            "snapshots": parameters.snapshots > 0 ? snapshotRounds : nil,
         ]
         json.numbers = [
             "read_ratio": parameters.readRatio, "rate": parameters.rate, "duration_s": measurement.seconds,
             "ops_s": measurement.operationsPerSecond, "cpu_s": usage.processorSeconds,
             "limit_ops_s": limit?.operationsPerSecond, "ratio": ratio,
+            "cpu_us": measurement.processorMicroseconds, "disk_bytes": diskBytes,
+            "disk_bytes_s": diskBandwidth,
         ]
         for (name, count) in counts { json.numbers.updateValue(count.map { Double($0) }, forKey: name) }
         for (name, time) in zip(["p50_us", "p99_us", "p999_us", "max_us"], latencies) { json.numbers[name] = time }
@@ -47,16 +66,22 @@ struct BenchResult: Sendable {
         let usage = measurement.usage
         let planned = parameters.rate.map { " of \($0.grouped)/s" } ?? ""
         let latency = zip(["median", "99 %", "99.9 %", "longest"], latencies).map { "\($0) \($1.grouped) µs" }
+        let keys = parameters.level == .processes ? "\(Double(parameters.keys).grouped) keys, " : ""
         var lines = [
             "\(parameters.level.rawValue), \(parameters.nodes) nodes, storage \(parameters.storage.rawValue), "
                 + "transport \(parameters.transportName), \(parameters.clients) clients, \(parameters.size) bytes, "
-                + "reads \(parameters.readRatio), \(measurement.seconds.tenths) s, tracing \(parameters.tracing)",
+                + "\(keys)reads \(parameters.readRatio), \(measurement.seconds.tenths) s, "
+                + "tracing \(parameters.tracing)",
             "  operations  \(measurement.operationsPerSecond.grouped)/s\(planned), errors \(measurement.errors)"
                 + (measurement.firstError.map { ": \($0)" } ?? ""),
             "  latency     \(latency.joined(separator: ", "))",
             "  usage       \(usage.processorSeconds.tenths) s processor time, \((usage.residentBytes ?? 0) >> 20) MiB, "
-                + (usage.flushes.map { "\($0) fsyncs" } ?? "fsyncs not counted"),
+                + (usage.disk.map { "\($0.flushes) fsyncs" } ?? "fsyncs not counted"),
+            "  each        \(measurement.processorMicroseconds.tenths) µs processor time"
+                + (diskBytes.map { ", \($0.grouped) bytes to the disk of each node for a write" } ?? ""),
         ]
+        if parameters.snapshots > 0 { lines.append("  snapshots   \(snapshotRounds) on each node") }
+        if let diskBandwidth { lines.append("  disk        can store \((diskBandwidth / 1e6).grouped) MB/s") }
         if let limit {
             let reached = ratio.map { ", reached \($0.percent)" } ?? ""
             lines.append("  limit       \(limit.operationsPerSecond.grouped)/s\(reached)")

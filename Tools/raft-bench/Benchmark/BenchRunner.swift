@@ -1,6 +1,3 @@
-import RaftPlatform
-import RaftProcesses
-
 /// The runner of single benchmarks.
 struct BenchRunner: Sendable {
     /// Whether to measure the limit of this host first.
@@ -9,35 +6,42 @@ struct BenchRunner: Sendable {
     /// Runs a benchmark once.
     func run(_ parameters: BenchParameters) async throws -> BenchResult {
         try parameters.validate()
+        let limit = measuresLimit ? try await Limit.measure(parameters) : nil
+        var result =
+            switch parameters.level {
+            case .inprocess: BenchResult(parameters: parameters, measurement: try await runInProcess(parameters))
+            case .processes: try await LoadedCluster.filled(parameters) { try await $0.measure() }
+            }
+        result.limit = limit
+        return result
+    }
+
+    private func runInProcess(_ parameters: BenchParameters) async throws -> Measurement {
         let directory = try WorkDirectory.make(isUsed: parameters.storage == .lmdb)
         defer { directory.remove() }
-        let limit = measuresLimit ? try await Limit.measure(parameters, in: directory) : nil
-        let measurement: Measurement
-        switch parameters.level {
-        case .inprocess:
-            let cluster = try await InProcessCluster.start(parameters, in: directory)
-            do {
-                let load = InProcessLoad(parameters: parameters, node: try await cluster.leader())
-                measurement = try await load.run(in: directory)
-                await cluster.shutdown()
-            } catch {
-                await cluster.shutdown()
-                throw error
-            }
-        case .processes:
-            measurement = try await ProcessLevel(parameters: parameters).run(in: directory)
+        let cluster = try await InProcessCluster.start(parameters, in: directory)
+        do {
+            let load = InProcessLoad(parameters: parameters, node: try await cluster.leader())
+            let measurement = try await load.run(in: directory)
+            await cluster.shutdown()
+            return measurement
+        } catch {
+            await cluster.shutdown()
+            throw error
         }
-        return BenchResult(parameters: parameters, measurement: measurement, limit: limit)
     }
 
     /// Starts a cluster and repeats a scenario on it.
     func run(_ scenario: Scenario) async throws -> ScenarioResult {
+        ScenarioResult(scenario, values: try await measure(scenario))
+    }
+
+    /// Starts a cluster, repeats a scenario on it, and returns the value of each repetition.
+    func measure(_ scenario: Scenario) async throws -> [Double] {
         try scenario.validate()
-        let directory = try WorkDirectory.make(isUsed: true)
-        defer { directory.remove() }
-        let values = try await ProcessCluster.running(
-            scenario.cluster, settings: scenario.settings, in: directory
-        ) { try await ScenarioRun(scenario: scenario, cluster: $0).measure() }
-        return ScenarioResult(scenario, values: values)
+        let spares = scenario.kind == .catchUp ? scenario.repetitions : 0
+        return try await LoadedCluster.empty(scenario.cluster, settings: scenario.settings, spares: spares) {
+            try await ScenarioRun(scenario: scenario, loaded: $0).measure()
+        }
     }
 }

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import Glibc
 
 /// One result as a JSON object. A value that was not measured is `null`.
 struct JSONResult: Encodable {
@@ -7,12 +6,15 @@ struct JSONResult: Encodable {
     var numbers: [String: Double?] = [:]
     /// Inner objects, by their names.
     var objects: [String: [String: Double]] = [:]
+    /// Inner objects with lists of numbers, by their names.
+    var series: [String: [String: [Double]]] = [:]
 
     func encode(to encoder: any Encoder) throws {
         func rounded(_ value: Double?) -> Double? { value.flatMap { $0.isFinite ? ($0 * 1e4).rounded() / 1e4 : nil } }
         try texts.encode(to: encoder)
         try numbers.mapValues(rounded).encode(to: encoder)
         try objects.mapValues { $0.mapValues(rounded) }.encode(to: encoder)
+        try series.mapValues { $0.mapValues { $0.map(rounded) } }.encode(to: encoder)
     }
 
     /// Returns the object as one line, with its members sorted by name.
@@ -23,17 +25,10 @@ struct JSONResult: Encodable {
     }
 }
 
-extension OutputFormat {
-    /// Prints a result at once, also into a pipe.
-    func show(_ text: String, _ json: JSONResult) throws {
-        print(self == .json ? try json.line() : text)
-        fflush(nil)
-    }
-}
-
 extension Double {
     /// The rounded number as text, such as `1,234,567`.
     var grouped: String {
+        guard isFinite else { return "\(self)" }
         var digits = Array(String(Int(rounded())))
         for position in stride(from: digits.count - 3, to: 0, by: -3) { digits.insert(",", at: position) }
         return String(digits)

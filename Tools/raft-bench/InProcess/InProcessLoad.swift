@@ -18,7 +18,8 @@ struct InProcessLoad: Sendable {
                 let histogram = histograms[client % histograms.count]
                 group.addTask { await drive(client, until: schedule, histogram: histogram, errors: errors) }
             }
-            let usage = try await Usage.measure(schedule, directory: directory, children: [])
+            try await schedule.waitForWarmUp()
+            let usage = try await Usage.measure(in: directory, children: [], during: schedule.waitForPlannedEnd)
             return (usage, try await group.waitForAll())
         }
         return Measurement(
@@ -42,7 +43,7 @@ struct InProcessLoad: Sendable {
         let seconds = Double(MonotonicClock.nanoseconds() - start) / 1e9
         let usage = Usage(
             processorSeconds: ProcessUsage.processorSeconds() - processor,
-            residentBytes: ProcessUsage.residentBytes(), flushes: nil)
+            residentBytes: ProcessUsage.residentBytes(), disk: nil)
         return Measurement(
             latency: LatencyHistogram.summary(of: [histogram]), seconds: seconds, errors: 0, firstError: nil,
             usage: usage)

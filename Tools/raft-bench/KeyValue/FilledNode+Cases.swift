@@ -5,7 +5,7 @@ import RaftProcesses
 
 // The cases of the table. Each checks that the node has done the work, so that a fault cannot look like speed.
 extension FilledNode {
-    func rangeWithCount() async throws -> KeyValueResult {
+    func rangeWithCount() async throws -> TableRow {
         let request = RangeRequest(.prefix(Array(Self.prefix.utf8)), limit: 1)
         var times: [Duration] = []
         for _ in 0..<200 {
@@ -15,12 +15,12 @@ extension FilledNode {
             try require(result.count == keys && result.items.count == 1, "a range has counted \(result.count) keys")
         }
         times.sort()
-        return KeyValueResult(
+        return TableRow(
             "a range with limit 1, with the count of all keys", times[times.count / 2].inMilliseconds, unit: "ms",
             goal: .atMost(1), details: [("slowest_ms", times[times.count - 1].inMilliseconds)])
     }
 
-    func readAll(clients: Int) async throws -> KeyValueResult {
+    func readAll(clients: Int) async throws -> TableRow {
         let start = ContinuousClock.now
         let growth = try await growth {
             try await withThrowingDiscardingTaskGroup { group in
@@ -35,7 +35,7 @@ extension FilledNode {
                 }
             }
         }
-        return KeyValueResult(
+        return TableRow(
             "\(clients) clients read everything at once", growth, unit: "MB more", goal: .atMost(100),
             details: [("duration_ms", start.duration(to: .now).inMilliseconds)])
     }
@@ -58,7 +58,7 @@ extension FilledNode {
     }
 
     /// Replaces all values, and compacts the old ones while a client puts.
-    func compaction(seconds: Double) async throws -> KeyValueResult {
+    func compaction(seconds: Double) async throws -> TableRow {
         try await write(keys)
         try await waitUntilIdle()
         let usual = try await slowestPut(seconds: seconds) { true }
@@ -70,7 +70,7 @@ extension FilledNode {
             return freed > before.historyBytes / 2
         }
         try await compacted
-        return KeyValueResult(
+        return TableRow(
             "slowest put while the history is compacted", slowest.inMilliseconds, unit: "ms", goal: .atMost(50),
             details: [
                 ("without_compaction_ms", usual.inMilliseconds), ("history_mb", Double(before.historyBytes) / 1e6),
@@ -101,7 +101,7 @@ extension FilledNode {
     }
 
     /// Gives each lease a key. One command renews them all, so that they have the same deadline.
-    func leases(_ count: Int) async throws -> KeyValueResult {
+    func leases(_ count: Int) async throws -> TableRow {
         let cluster = try connect().makeSession().machine(KeyValueMachine.self)
         let timeToLive = Duration.seconds(2) + .microseconds(100) * count
         let leases = (1...count).map { LeaseID(rawValue: Int64($0)) }
@@ -126,13 +126,13 @@ extension FilledNode {
             if status.leases < count, first == nil { first = .now }
             return status.leases == 0 && status.keys == keys ? true : nil
         }
-        return KeyValueResult(
+        return TableRow(
             "\(Double(count).grouped) leases end together", end.duration(to: .now).inMilliseconds, unit: "ms late",
             goal: .atMost(1000), details: [("first_ms", end.duration(to: first ?? .now).inMilliseconds)])
     }
 
     /// Compares the puts of 64 clients with and without watches. Half of these wait for a key, and half for a prefix.
-    func idleWatches(_ count: Int, seconds: Double) async throws -> KeyValueResult {
+    func idleWatches(_ count: Int, seconds: Double) async throws -> TableRow {
         var puts = (with: 0.0, without: 0.0)
         // The first puts replace large values, which is other work.
         _ = try await put(clients: 64, seconds: seconds / 2)
@@ -144,7 +144,7 @@ extension FilledNode {
             }
             if hasWatches { puts.with += done } else { puts.without += done }
         }
-        return KeyValueResult(
+        return TableRow(
             "\(Double(count).grouped) idle watches of other keys", puts.with / puts.without, unit: "× the writes",
             goal: .atLeast(0.9), details: [("with_watches_puts_s", puts.with), ("without_puts_s", puts.without)])
     }
@@ -155,7 +155,7 @@ extension FilledNode {
         let result = try await withThrowingTaskGroup(of: Void.self) { group in
             for number in 0..<count {
                 // Each lies between two keys that are written.
-                let key = LoadGenerator.key(number % LoadGenerator.keyCount) + Array("/\(number)/".utf8)
+                let key = Load.key(number % Self.parameters.keys) + Array("/\(number)/".utf8)
                 nonisolated(unsafe) var watch = try await stores[number % stores.count].begin(
                     WatchRequest(number % 2 == 0 ? .key(key) : .prefix(key)))
                 group.addTask {

@@ -1,5 +1,3 @@
-import NIOCore
-import NIOPosix
 import RaftClient
 import RaftCore
 import RaftKeyValue
@@ -10,22 +8,22 @@ struct FilledNode: Sendable {
     static let parameters = BenchParameters(
         level: .processes, nodes: 1, storage: .lmdb, transport: .unix, size: 1024,
         tracing: TraceParameters(sink: .raftd))
-    /// The prefix of the keys that `LoadGenerator` writes.
+    /// The prefix of the keys that `Load` writes.
     static let prefix = "key-"
 
     let keys: Int
     /// The store, over a connection that all users of this value share.
     let store: KeyValueStore
-    private let cluster: ProcessCluster
+    private let loaded: LoadedCluster
+    private var cluster: ProcessCluster { loaded.processes }
     private let process: Int32
 
-    /// Fills the only node of `cluster`.
-    init(of cluster: ProcessCluster, keys: Int) async throws {
-        self.cluster = cluster
-        self.keys = keys
-        process = try cluster.process(try await cluster.settledLeader()).id
-        store = try cluster.client().store
-        try await write(keys)
+    /// Waits until the only node of a filled cluster is idle.
+    init(of loaded: LoadedCluster) async throws {
+        self.loaded = loaded
+        keys = loaded.parameters.keys
+        process = try loaded.processes.process(1).id
+        store = try loaded.processes.client().store
         try await waitUntilIdle()
     }
 
@@ -33,32 +31,16 @@ struct FilledNode: Sendable {
     func connect() throws -> RaftClient { try cluster.client() }
 
     /// Writes to the keys in turn, with many clients.
-    func write(_ count: Int) async throws {
-        try await withConnections {
-            try await LoadGenerator.fill($0, Self.parameters, keys: keys, writes: count, on: $0.eventLoop)
-        }
-    }
+    func write(_ count: Int) async throws { try await loaded.fill(writes: count) }
 
     /// Returns the latencies of clients that put small values, each one after another.
     func put(clients: Int, seconds: Double) async throws -> LatencySummary {
-        var load = Self.parameters
-        (load.clients, load.size) = (clients, 16)
-        let (histogram, failures) = (LatencyHistogram(), Failures())
-        try await withConnections {
-            try await LoadGenerator.run(
-                $0, parameters: load, schedule: Schedule(seconds: seconds), histogram: histogram, failures: failures,
-                on: $0.eventLoop)
-        }
-        if let error = failures.first { throw BenchError("a put has failed: \(error)") }
-        return LatencyHistogram.summary(of: [histogram])
-    }
-
-    private func withConnections(_ body: (LoadGenerator.Connections) async throws -> Void) async throws {
-        let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-        let address = try RaftAddress(cluster.clientAddress(1))
-        let connections = try await LoadGenerator.connect(to: address, count: 4, on: eventLoop)
-        try await body(connections)
-        try await LoadGenerator.close(connections, on: eventLoop)
+        var small = Self.parameters
+        small.size = 16
+        let load = Load(clients: clients, requests: .random(small))
+        let outcome = try await loaded.run(load, on: 1, until: Schedule(seconds: seconds))
+        if let error = outcome.firstError { throw BenchError("a put has failed: \(error)") }
+        return outcome.latency
     }
 
     /// Waits until the node has ended its work in the background, such as a snapshot.

@@ -1,10 +1,9 @@
-import ArgumentParser
 import RaftKeyValue
 import RaftProcesses
 
 /// The cases in which users of key-value stores complain about time or memory, measured with processes of raftd.
 struct KeyValueTable: Sendable {
-    enum Row: String, CaseIterable, ExpressibleByArgument, Sendable {
+    enum Row: String, TableRowName {
         case range
         case readAll = "read-all"
         case slowWatchers = "slow-watchers"
@@ -28,15 +27,13 @@ struct KeyValueTable: Sendable {
     }
 
     /// Measures rows, and prints each result at once.
-    func run(_ rows: [Row], output: OutputFormat) async throws {
-        if output == .text { print("| case | measured | goal | details |\n| --- | --- | --- | --- |") }
-        for row in rows {
-            for result in try await measure(row) { try output.show(result.text, result.json(of: row, keys: keys)) }
-        }
+    func run(_ rows: [Row], printer: Printer) async throws {
+        printer.showHead(TableRow.columns)
+        try await printer.showRows(rows) { row, show in try await measure(row).forEach(show) }
     }
 
     /// Returns the results of a row. Each row has new processes, so that no row uses memory that another has freed.
-    func measure(_ row: Row) async throws -> [KeyValueResult] {
+    func measure(_ row: Row) async throws -> [TableRow] {
         switch row {
         case .range: [try await onFilledNode { try await $0.rangeWithCount() }]
         case .readAll: [try await onFilledNode { try await $0.readAll(clients: 8) }]
@@ -49,32 +46,30 @@ struct KeyValueTable: Sendable {
     }
 
     private func onFilledNode<Value>(_ body: (FilledNode) async throws -> Value) async throws -> Value {
-        let directory = try WorkDirectory.make(isUsed: true)
-        defer { directory.remove() }
-        return try await ProcessCluster.running(FilledNode.parameters, in: directory) {
-            try await body(try await FilledNode(of: $0, keys: keys))
-        }
+        var parameters = FilledNode.parameters
+        parameters.keys = keys
+        return try await LoadedCluster.filled(parameters) { try await body(try await FilledNode(of: $0)) }
     }
 
     /// Compares two nodes, because the writes themselves need memory.
-    private func slowWatchers(_ count: Int, writes: Int) async throws -> KeyValueResult {
+    private func slowWatchers(_ count: Int, writes: Int) async throws -> TableRow {
         let data = try await onFilledNode { try await $0.growth(slowWatchers: 0, writes: writes) }
         let all = try await onFilledNode { try await $0.growth(slowWatchers: count, writes: writes) }
-        return KeyValueResult(
+        return TableRow(
             "\(count) watchers do not read during \(Double(writes).grouped) writes", all - data, unit: "MB more",
             goal: .atMost(20), details: [("with_watchers_mb", all), ("without_mb", data)])
     }
 
-    private func puts(clients: Int) async throws -> KeyValueResult {
+    private func puts(clients: Int) async throws -> TableRow {
         var load = BenchTable.durable(clients: clients, duration: duration)
         load.tracing.sink = .raftd
         let result = try await BenchRunner(measuresLimit: false).run(load)
         let measurement = result.measurement
-        return KeyValueResult(
+        return TableRow(
             "puts of three nodes, \(Double(clients).grouped) clients, for \(duration.tenths) s",
             measurement.operationsPerSecond, unit: "puts/s", goal: nil,
             details: [
-                ("p99_ms", Double(measurement.latency.p99) / 1e6), ("errors", Double(measurement.errors)),
+                ("p99_ms", measurement.p99Milliseconds), ("errors", Double(measurement.errors)),
                 ("leader_mb", Double(measurement.usage.residentBytes ?? 0) / 1e6),
             ])
     }

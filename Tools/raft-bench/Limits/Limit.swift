@@ -31,10 +31,13 @@ struct Limit: Sendable {
     /// The measured parts, by their names in JSON.
     var parts: [String: Double] = [:]
 
-    /// Measures the parts and calculates the limit.
-    ///
-    /// - Parameter directory: The directory to which the nodes will write.
-    static func measure(_ parameters: BenchParameters, in directory: WorkDirectory) async throws -> Limit {
+    /// The time for which a batch waits, in seconds.
+    var cycle: Double { (parts["cycle_us"] ?? 0) / 1e6 }
+
+    /// Measures the parts and calculates the limit. No node should run meanwhile.
+    static func measure(_ parameters: BenchParameters) async throws -> Limit {
+        let directory = try WorkDirectory.make(isUsed: parameters.storage == .lmdb)
+        defer { directory.remove() }
         let seconds = min(0.25, parameters.duration / 8)
         let batch = min(parameters.clients, max(1, (1 << 20) / parameters.size))
         let bytes = batch * parameters.size

@@ -26,24 +26,6 @@ enum ProcessUsage {
         ChildProcess.memory("VmRSS", of: process).map { UInt64($0) }
     }
 
-    /// Returns the number of flushes that the device of `directory` has completed since the system started.
-    ///
-    /// Each sync ends with a flush. The number includes the flushes of all processes. Returns nil if the system does
-    /// not count them.
-    static func deviceFlushes(under directory: String) -> UInt64? {
-        var status = stat()
-        guard stat(directory, &status) == 0, let text = contents("/proc/diskstats") else { return nil }
-        let device = UInt64(status.st_dev)
-        let major = (device >> 8) & 0xfff
-        let minor = (device & 0xff) | ((device >> 12) & 0xfff00)
-        for line in text.split(separator: "\n") {
-            let fields = line.split(separator: " ")
-            guard fields.count >= 19, UInt64(fields[0]) == major, UInt64(fields[1]) == minor else { continue }
-            return UInt64(fields[18])
-        }
-        return nil
-    }
-
     private static func contents(_ path: String) -> String? {
         try? String(contentsOfFile: path, encoding: .utf8)
     }

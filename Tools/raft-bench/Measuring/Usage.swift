@@ -1,37 +1,29 @@
 import Glibc
-import RaftPlatform
 
 /// The resources that were used during a measurement.
 struct Usage: Hashable, Sendable {
     /// The processor time of this process and its children, in seconds.
     var processorSeconds: Double
     var residentBytes: UInt64?
-    /// The number of flushes of the disk by all processes, or nil if the system does not count them.
-    var flushes: UInt64?
+    /// The work of the disk for all processes, or nil if the system does not count it.
+    var disk: DiskCounters?
 
-    /// Waits until the end of the schedule, and returns the resources that were used during the measured time.
+    /// Returns the resources that are used while `work` runs.
     ///
     /// - Parameters:
-    ///   - directory: A directory on the disk whose flushes are counted.
+    ///   - directory: A directory on the disk whose work is counted.
     ///   - children: Processes whose processor time is included.
     ///   - process: The process whose memory is measured.
     static func measure(
-        _ schedule: Schedule, directory: WorkDirectory, children: [pid_t], memoryOf process: pid_t = getpid()
+        in directory: WorkDirectory, children: [pid_t], memoryOf process: pid_t = getpid(),
+        during work: () async throws -> Void
     ) async throws -> Usage {
-        try await sleep(until: schedule.measureFrom)
-        let processor = ProcessUsage.processorSeconds(withChildren: children)
-        let flushes = directory.isUsed ? ProcessUsage.deviceFlushes(under: directory.path) : 0
-        try await sleep(until: schedule.end)
-        let flushesAfter = directory.isUsed ? ProcessUsage.deviceFlushes(under: directory.path) : 0
+        func disk() -> DiskCounters? { directory.isUsed ? DiskCounters(under: directory.path) : DiskCounters() }
+        let (processor, diskBefore) = (ProcessUsage.processorSeconds(withChildren: children), disk())
+        try await work()
         return Usage(
             processorSeconds: ProcessUsage.processorSeconds(withChildren: children) - processor,
-            residentBytes: ProcessUsage.residentBytes(of: process),
-            flushes: flushes.flatMap { before in flushesAfter.map { $0 &- before } })
-    }
-
-    private static func sleep(until instant: UInt64) async throws {
-        let now = MonotonicClock.nanoseconds()
-        if instant > now { try await Task.sleep(for: .nanoseconds(Int64(instant - now))) }
+            residentBytes: ProcessUsage.residentBytes(of: process), disk: diskBefore.flatMap { disk()?.since($0) })
     }
 }
 
@@ -42,6 +34,27 @@ struct Measurement: Sendable {
     var errors: Int
     var firstError: String?
     var usage: Usage
+    /// The latency over time; empty unless the benchmark waits for snapshots.
+    var timeline: [Timeline.Point] = []
+    /// The snapshots that the nodes have finished; empty unless the benchmark waits for them.
+    var snapshots: [SnapshotWatch.Span] = []
 
     var operationsPerSecond: Double { Double(latency.count) / seconds }
+
+    /// The processor time of all nodes and clients for one operation, in microseconds.
+    var processorMicroseconds: Double { usage.processorSeconds * 1e6 / Double(latency.count) }
+
+    /// The 99th percentile of the latency, in milliseconds.
+    var p99Milliseconds: Double { Double(latency.p99) / 1e6 }
+
+    /// The timeline and the snapshots as lists of numbers, by their names in JSON.
+    var series: [String: [Double]] {
+        guard !timeline.isEmpty else { return [:] }
+        return [
+            "time_s": timeline.map(\.seconds), "p50_us": timeline.map { Double($0.latency.median) / 1000 },
+            "p99_us": timeline.map { Double($0.latency.p99) / 1000 },
+            "snapshot_node": snapshots.map { Double($0.node) }, "snapshot_start_s": snapshots.map(\.start),
+            "snapshot_end_s": snapshots.map(\.end),
+        ]
+    }
 }

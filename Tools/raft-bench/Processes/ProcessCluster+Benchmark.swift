@@ -1,17 +1,17 @@
 import Foundation
+import RaftClient
 import RaftKeyValue
+import RaftMembership
 import RaftProcesses
 
 extension ProcessCluster {
     /// Runs `body` while a cluster of raftd processes with these parameters runs.
-    ///
-    /// - Parameter settings: Further settings of each node, by key.
     static func running<Value>(
-        _ parameters: BenchParameters, settings: [String: String] = [:], in directory: WorkDirectory,
+        _ parameters: BenchParameters, settings: [String: String], spares: Int, in directory: WorkDirectory,
         _ body: (ProcessCluster) async throws -> Value
     ) async throws -> Value {
         let program = try ChildProcess.path(of: "raftd", in: nil)
-        let cluster = try ProcessCluster(program: program, size: parameters.nodes, in: directory.path)
+        let cluster = try ProcessCluster(program: program, size: parameters.nodes, spares: spares, in: directory.path)
         cluster.set(["cluster": "bench", "storage.module": parameters.storage.rawValue])
         cluster.set(settings)
         if parameters.transport == .tcp { try cluster.useTCP(certificates: parameters.certificates) }
@@ -25,6 +25,24 @@ extension ProcessCluster {
     func makeRoom(forValues count: Int, of size: Int) async throws {
         guard count * (size + KeyValueLimits.versionOverhead) > KeyValueLimits().sizeBytes / 2 else { return }
         try await client().store.setLimits(KeyValueLimits(sizeBytes: 0))
+    }
+
+    /// Starts a node that is not a member, and waits until it answers.
+    func startSpare(_ id: Int) async throws {
+        try start(id)
+        try await wait(for: id)
+    }
+
+    /// Adds a running node as a learner. It has not received the state yet when this returns.
+    func addLearner(_ id: Int) async throws {
+        _ = try await client().change([.add(NodeID(UInt64(id)), addresses: [peerAddress(id)], as: .learner)])
+    }
+
+    /// Kills a learner, removes it from the cluster, and deletes its data.
+    func discard(_ id: Int) async throws {
+        kill(id)
+        _ = try await client().change([.remove(NodeID(UInt64(id)))])
+        try FileManager.default.removeItem(atPath: path("\(id)"))
     }
 
     /// Connects the members over TCP.

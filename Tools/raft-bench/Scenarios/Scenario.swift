@@ -7,16 +7,14 @@ struct Scenario: Sendable {
         case failover
         /// A node crashes and starts again. Measured until it has applied all entries that it had applied before.
         case restart
-        /// A follower starts that needs a snapshot. Measured until the snapshot is durable there.
+        /// An empty node is added. Measured until the leader's snapshot is durable there.
         case catchUp = "catch-up"
     }
 
     let kind: Kind
-    /// The parameters of the cluster. `size` is that of a value.
+    /// The parameters of the cluster. `size` is that of a value, and `keys` the number of keys in the snapshot.
     let cluster: BenchParameters
     let repetitions: Int
-    /// The number of keys in the snapshot.
-    let keys: Int
     /// The number of entries after the snapshot.
     let entries: Int
 
@@ -27,10 +25,10 @@ struct Scenario: Sendable {
     ) {
         var cluster = cluster
         cluster.size = size ?? (kind == .catchUp ? 64 << 10 : 16)
+        cluster.keys = keys ?? (kind == .catchUp ? 1024 : 10_000)
         self.kind = kind
         self.cluster = cluster
         self.repetitions = repetitions ?? (kind == .failover ? 10 : 3)
-        self.keys = keys ?? (kind == .catchUp ? 1024 : 10_000)
         self.entries = entries ?? 100_000
     }
 
@@ -45,8 +43,8 @@ struct Scenario: Sendable {
         try require(
             kind == .restart || cluster.nodes >= 3,
             "--scenario \(kind.rawValue) needs at least 3 nodes, so that the others keep a quorum")
-        try require((1...10_000).contains(repetitions), "--repeat must be between 1 and 10000")
-        try require((1...100_000_000).contains(keys), "--keys must be between 1 and 100000000")
+        try require(kind != .catchUp || cluster.transport == .unix, "--scenario catch-up needs --transport unix")
+        try require((1...10_000).contains(repetitions), "--runs must be between 1 and 10000")
         try require((0...1_000_000_000).contains(entries), "--entries must be between 0 and 1000000000")
     }
 
@@ -61,11 +59,11 @@ struct Scenario: Sendable {
 
     /// The name of the scenario in results.
     var workload: String {
-        let values = "\(Double(keys).grouped) values of \(Double(cluster.size).grouped) bytes"
+        let values = "\(Double(cluster.keys).grouped) values of \(Double(cluster.size).grouped) bytes"
         return switch kind {
         case .failover: "leader killed, until the next acknowledged write"
         case .restart: "restart with a snapshot of \(values) and \(Double(entries).grouped) later entries"
-        case .catchUp: "a follower receives a snapshot of \(values), until it is durable"
+        case .catchUp: "an empty follower receives a snapshot of \(values), until it is durable"
         }
     }
 }

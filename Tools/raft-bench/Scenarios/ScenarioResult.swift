@@ -7,7 +7,7 @@ struct ScenarioResult: Sendable {
     init(_ scenario: Scenario, values: [Double]) {
         let (key, unit) = scenario.kind == .catchUp ? ("mb_s", "MB/s") : ("ms", "ms")
         let sorted = values.sorted()
-        let median = (sorted[(sorted.count - 1) / 2] + sorted[sorted.count / 2]) / 2
+        let median = values.median
         let (lowest, highest) = (sorted[0], sorted[sorted.count - 1])
         text =
             "\(scenario.workload): median \(median.grouped) \(unit), lowest \(lowest.grouped) \(unit), "

@@ -1,4 +1,3 @@
-import NIOPosix
 import RaftClient
 import RaftCore
 import RaftKeyValue
@@ -9,7 +8,9 @@ import RaftProcesses
 /// A run of a scenario on a cluster that was started for it.
 struct ScenarioRun: Sendable {
     let scenario: Scenario
-    let cluster: ProcessCluster
+    let loaded: LoadedCluster
+
+    private var cluster: ProcessCluster { loaded.processes }
 
     /// Returns the value of each repetition, in the unit of the scenario.
     func measure() async throws -> [Double] {
@@ -40,10 +41,10 @@ struct ScenarioRun: Sendable {
     private func restart() async throws -> [Double] {
         let leader = try await cluster.settledLeader()
         let node = cluster.ids.first { $0 != leader } ?? leader
-        try await fill(through: leader, writes: scenario.keys)
+        try await loaded.fill(writes: scenario.cluster.keys)
         try await waitUntilApplied(try await lastIndex(of: leader), on: node)
         _ = try await takeSnapshot(on: node)
-        try await fill(through: leader, writes: scenario.entries)
+        try await loaded.fill(writes: scenario.entries)
         let last = try await lastIndex(of: leader)
         try await waitUntilApplied(last, on: node)
         var times: [Double] = []
@@ -58,47 +59,22 @@ struct ScenarioRun: Sendable {
     }
 
     private func catchUp() async throws -> [Double] {
+        try await loaded.fill(writes: scenario.cluster.keys)
+        let snapshot = try await takeSnapshot(on: try await cluster.settledLeader())
         var rates: [Double] = []
-        for _ in 0..<scenario.repetitions {
-            let leader = try await cluster.settledLeader()
-            let follower = cluster.ids.first { $0 != leader } ?? leader
-            cluster.kill(follower)
-            try await fill(through: leader, writes: scenario.keys)
-            // The other nodes take a snapshot too, so that their logs do not grow with each repetition.
-            for node in cluster.ids where node != leader && node != follower { _ = try await takeSnapshot(on: node) }
-            let snapshot = try await takeSnapshot(on: leader)
-            try cluster.start(follower)
-            // Measure from the first bytes on, because the start of the process does not count.
-            var received: UInt64 = 0
-            try await wait(for: leader) { status in
-                guard let peer = status.peers.first(where: { $0.id == NodeID(UInt64(follower)) }) else { return false }
-                received = peer.snapshot?.acknowledgedBytes ?? 0
-                return received > 0 || peer.matchIndex >= snapshot.last.index
-            }
+        for spare in cluster.spares {
+            try await cluster.startSpare(spare)
             let start = MonotonicClock.nanoseconds()
-            guard received > 0, received < snapshot.size else {
-                throw BenchError("the snapshot is too small to measure its transfer: use more --keys", isUsage: true)
-            }
-            try await wait(for: follower) { $0.snapshotIndex >= snapshot.last.index }
+            try await cluster.addLearner(spare)
+            try await wait(for: spare) { $0.snapshotIndex >= snapshot.last.index }
             // Bytes in a microsecond are megabytes in a second.
-            rates.append(Double(snapshot.size - received) / (Self.milliseconds(since: start) * 1000))
-            try await waitUntilApplied(snapshot.last.index, on: follower)
+            rates.append(Double(snapshot.size) / (Self.milliseconds(since: start) * 1000))
+            try await cluster.discard(spare)
         }
         return rates
     }
 
     // MARK: Steps
-
-    /// Writes to the keys in turn, with many clients.
-    private func fill(through leader: Int, writes: Int) async throws {
-        try await cluster.makeRoom(forValues: scenario.keys, of: scenario.cluster.size)
-        let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-        let connections = try await LoadGenerator.connect(
-            to: try RaftAddress(cluster.clientAddress(leader)), count: 4, on: eventLoop)
-        try await LoadGenerator.fill(
-            connections, scenario.cluster, keys: scenario.keys, writes: writes, on: eventLoop)
-        try await LoadGenerator.close(connections, on: eventLoop)
-    }
 
     /// Writes until a write is acknowledged, for at most 30 seconds.
     private func write(with client: RaftClient) async throws {
@@ -130,10 +106,10 @@ struct ScenarioRun: Sendable {
         try await wait(for: node) { $0.appliedIndex >= index }
     }
 
-    /// Asks a node for its status each millisecond until `condition` is true, for at most ten minutes.
+    /// Asks a node for its status every 5 ms until `condition` is true, for at most ten minutes.
     private func wait(for node: Int, until condition: (RaftStatus) -> Bool) async throws {
         let client = try self.client(of: [node], followsLeader: false)
-        try await poll("node \(node) is ready", within: .seconds(600), pause: .milliseconds(1)) {
+        try await poll("node \(node) is ready", within: .seconds(600), pause: .milliseconds(5)) {
             try cluster.requireRunning(node)
             return (try? await client.status()).flatMap { condition($0) ? $0 : nil }
         }

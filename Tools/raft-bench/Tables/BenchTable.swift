@@ -3,7 +3,7 @@ import RaftTracing
 /// A series of benchmarks. Prints each result at once, as a row of a table in Markdown or as JSON.
 struct BenchTable: Sendable {
     var runner: BenchRunner
-    var output: OutputFormat
+    var printer: Printer
 
     /// Runs the standard benchmarks, for comparisons between releases.
     func runStandard(duration: Double) async throws {
@@ -23,8 +23,7 @@ struct BenchTable: Sendable {
     /// Runs loads and recoveries of a cluster as operators run it. Each is the median of several runs.
     ///
     /// It takes minutes, and some gigabytes of memory and disk for the last recovery.
-    func runDurable(duration: Double) async throws {
-        let runs = 5
+    func runDurable(duration: Double, runs: Int) async throws {
         var load = Self.durable(clients: 1, duration: duration)
         load.tracing.sink = .raftd
         let scenarios = [
@@ -43,10 +42,10 @@ struct BenchTable: Sendable {
         }
         (load.readRatio, load.clients, load.rate) = (0, highest.clients, max(1, highest.writes / 2))
         try await showRow(load, runs: runs)
-        if output == .text { print() }
+        if printer.format == .text { print() }
         for scenario in scenarios {
             let result = try await runner.run(scenario)
-            try output.show(result.text, result.json)
+            try printer.show(result.text, result.json)
         }
     }
 
@@ -61,16 +60,14 @@ struct BenchTable: Sendable {
             "level", "storage", "transport", "tracing", "bytes", "reads", "clients", "ops/s", "p50 µs", "p99 µs",
             "p99.9 µs", "errors", "limit/s", "of limit",
         ]
-        if output == .text { print(Self.markdown(columns) + "\n" + Self.markdown(columns.map { _ in "---" })) }
+        printer.showHead(columns)
     }
 
     /// Runs a benchmark, prints the run with the median throughput, and returns this throughput.
     @discardableResult
     private func showRow(_ parameters: BenchParameters, runs: Int = 1) async throws -> Double {
-        var results: [BenchResult] = []
-        for _ in 0..<runs { results.append(try await runner.run(parameters)) }
-        let result = Self.median(of: results)
-        try output.show(Self.row(result), result.json)
+        let result = Self.median(of: try await repeated(runs) { try await runner.run(parameters) })
+        try printer.show(Self.row(result), result.json)
         return result.measurement.operationsPerSecond
     }
 

@@ -1,9 +1,11 @@
-/// One line of the table of the key-value store.
-struct KeyValueResult: Sendable {
+/// One line of a table of measurements with their goals.
+struct TableRow: Sendable {
     enum Goal: Sendable {
         case atMost(Double)
         case atLeast(Double)
     }
+
+    static let columns = ["case", "measured", "goal", "details"]
 
     let workload: String
     let value: Double
@@ -12,6 +14,10 @@ struct KeyValueResult: Sendable {
     let goal: Goal?
     /// Further numbers. Their names end with their units.
     let details: [(name: String, value: Double)]
+    /// Lists of numbers for drawings, which only the JSON has.
+    var series: [String: [Double]] = [:]
+    /// The name for `--rows`, if this line was measured together with those of another name.
+    var name: String?
 
     init(_ workload: String, _ value: Double, unit: String, goal: Goal?, details: [(String, Double)]) {
         self.workload = workload
@@ -33,11 +39,13 @@ struct KeyValueResult: Sendable {
         return BenchTable.markdown([workload, "\(Self.text(value)) \(unit)", verdict, rest])
     }
 
-    func json(of row: KeyValueTable.Row, keys: Int) -> JSONResult {
+    /// Returns the JSON of this line of the row with the name `row`.
+    func json(of row: String) -> JSONResult {
         var json = JSONResult(
-            texts: ["row": row.rawValue, "workload": workload, "unit": unit],
-            numbers: ["value": value, "keys": Double(keys)],
-            objects: ["details": Dictionary(details.map { ($0.name, $0.value) }) { $1 }])
+            texts: ["row": name ?? row, "workload": workload, "unit": unit],
+            numbers: ["value": value],
+            objects: ["details": Dictionary(details.map { ($0.name, $0.value) }) { $1 }],
+            series: series.isEmpty ? [:] : ["timeline": series])
         switch goal {
         case .atMost(let limit): json.numbers["at_most"] = limit
         case .atLeast(let limit): json.numbers["at_least"] = limit

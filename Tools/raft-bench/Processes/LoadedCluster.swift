@@ -1,0 +1,99 @@
+import RaftClient
+import RaftCore
+import RaftProcesses
+
+/// A running cluster of processes that can be measured several times. The clients use the leader's client socket.
+struct LoadedCluster: Sendable {
+    let processes: ProcessCluster
+    let parameters: BenchParameters
+    let directory: WorkDirectory
+
+    /// Runs `body` with a new cluster in which each key has a value.
+    static func filled<Value>(
+        _ parameters: BenchParameters, _ body: (LoadedCluster) async throws -> Value
+    ) async throws -> Value {
+        try await empty(parameters) { cluster in
+            do {
+                try await cluster.fill(writes: parameters.keys)
+            } catch is BenchError {
+                // On a busy host the leader may have changed.
+                try await cluster.fill(writes: parameters.keys)
+            }
+            return try await body(cluster)
+        }
+    }
+
+    /// Runs `body` with a new cluster.
+    /// - Parameters:
+    ///   - settings: Further settings of each node, by key.
+    ///   - spares: The number of nodes that can be added later.
+    static func empty<Value>(
+        _ parameters: BenchParameters, settings: [String: String] = [:], spares: Int = 0,
+        _ body: (LoadedCluster) async throws -> Value
+    ) async throws -> Value {
+        try parameters.validate()
+        let directory = try WorkDirectory.make(isUsed: parameters.storage == .lmdb)
+        defer { directory.remove() }
+        return try await ProcessCluster.running(parameters, settings: settings, spares: spares, in: directory) {
+            try await body(LoadedCluster(processes: $0, parameters: parameters, directory: directory))
+        }
+    }
+
+    /// Writes to the keys in turn, with many clients.
+    func fill(writes: Int) async throws {
+        let leader = try await processes.settledLeader()
+        try await processes.makeRoom(forValues: parameters.keys, of: parameters.size)
+        // At most 16 MiB without an answer.
+        let clients = min(1024, max(1, (16 << 20) / parameters.size))
+        let load = Load(clients: clients, requests: .filling(parameters), count: writes)
+        let outcome = try await run(load, on: leader, until: Schedule(seconds: 0, isOpen: true))
+        if let error = outcome.firstError { throw BenchError("cannot write the keys: \(error)") }
+    }
+
+    /// Measures the load of the parameters, after `change` has changed a copy of them.
+    /// - Parameter requests: The requests; nil for those of the key-value store.
+    func measure(
+        _ requests: Load.Requests? = nil, changing change: (inout BenchParameters) -> Void = { _ in }
+    ) async throws -> BenchResult {
+        var parameters = parameters
+        change(&parameters)
+        try parameters.validate()
+        var load = Load(clients: parameters.clients, requests: requests ?? .random(parameters), rate: parameters.rate)
+        load.hasTimeline = parameters.snapshots > 0
+        var snapshots: [SnapshotWatch.Span] = []
+        var measurement = try await measure(load, seconds: parameters.duration) { schedule in
+            guard parameters.snapshots > 0 else { return try await schedule.waitForPlannedEnd() }
+            snapshots = try await SnapshotWatch.wait(for: parameters.snapshots, of: processes, in: schedule)
+        }
+        measurement.snapshots = snapshots
+        return BenchResult(parameters: parameters, measurement: measurement)
+    }
+
+    /// Measures a load while `work` runs, which begins after a warm-up of one fifth of `seconds`.
+    func measure(
+        _ load: Load, seconds: Double, during work: (Schedule) async throws -> Void
+    ) async throws -> Measurement {
+        let leader = try await processes.settledLeader()
+        let schedule = Schedule(seconds: seconds, isOpen: true)
+        async let running = run(load, on: leader, until: schedule)
+        let usage: Usage
+        do {
+            defer { schedule.close() }
+            try await schedule.waitForWarmUp()
+            usage = try await Usage.measure(
+                in: directory, children: try processes.ids.map { try processes.process($0).id },
+                memoryOf: try processes.process(leader).id
+            ) { try await work(schedule) }
+        }
+        let outcome = try await running
+        return Measurement(
+            latency: outcome.latency, seconds: schedule.seconds, errors: outcome.errors,
+            firstError: outcome.firstError, usage: usage, timeline: outcome.timeline)
+    }
+
+    /// Sends a load to the leader until the schedule or the load ends.
+    func run(_ load: Load, on leader: Int, until schedule: Schedule) async throws -> LoadGenerator.Outcome {
+        let addresses = try processes.ids.map { try RaftAddress(processes.clientAddress($0)) }
+        return try await LoadGenerator.run(load, to: addresses, leader: leader, until: schedule)
+    }
+}

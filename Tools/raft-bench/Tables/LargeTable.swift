@@ -1,0 +1,158 @@
+import RaftProcesses
+
+/// The goals for throughput and tail latency, also with a large state, measured with three processes of raftd.
+struct LargeTable: Sendable {
+    enum Row: String, TableRowName {
+        case clients
+        case tail
+        case throughput
+        case largeTail = "large-tail"
+        case transfer
+    }
+
+    /// The number of keys of the large state. The small states and the snapshot to transfer are shares of it.
+    let keys: Int
+    let runs: Int
+    /// The shortest duration of a load, in seconds.
+    let duration: Double
+    /// The number of snapshots of each node over which a tail is measured.
+    let snapshots: Int
+
+    /// Measures rows, and prints each result at once.
+    func run(_ rows: [Row], printer: Printer) async throws {
+        guard keys >= 1000 else { throw BenchError("--keys must be at least 1000 for this table", isUsage: true) }
+        guard snapshots > 0 else { throw BenchError("--snapshots must be at least 1 for this table", isUsage: true) }
+        printer.showHead(TableRow.columns)
+        // No node runs yet, so that none slows the probes down.
+        let scale = rows.contains(.tail) || rows.contains(.largeTail) ? try await measureScale() : (limit: 0, cycle: 0)
+        // The large state takes long to fill, so it is filled once.
+        let shared = rows.filter { $0 == .throughput || $0 == .largeTail }
+        try await printer.showRows(rows.filter { !shared.dropFirst().contains($0) }) { row, show in
+            switch row {
+            case .clients:
+                for (clients, goal) in [(1, 0.7), (64, 0.3), (1024, 0.17)] {
+                    try show(try await share(clients: clients, goal: goal))
+                }
+            case .tail:
+                let result = try await LoadedCluster.filled(load(keys: keys / 100)) {
+                    try await tail(of: $0, rate: 0.05 * scale.limit)
+                }
+                for row in Self.tailRows(result, cycle: scale.cycle) { try show(row) }
+            case .throughput, .largeTail:
+                try await LoadedCluster.filled(load(keys: keys)) { large in
+                    if shared.contains(.throughput) { try show(try await throughput(of: large)) }
+                    guard shared.contains(.largeTail) else { return }
+                    let result = try await tail(of: large, rate: 0.03 * scale.limit)
+                    large.processes.killAll()
+                    let small = try await LoadedCluster.filled(load(keys: keys / 1000)) {
+                        try await tail(of: $0, rate: 0.03 * scale.limit)
+                    }
+                    try show(Self.largeTailRow(result, against: small))
+                }
+            case .transfer: try show(try await transfer())
+            }
+        }
+    }
+
+    private func load(keys: Int, clients: Int = 1024) -> BenchParameters {
+        var load = BenchTable.durable(clients: clients, duration: duration)
+        (load.keys, load.tracing.sink) = (keys, .raftd)
+        return load
+    }
+
+    /// Returns the limit for 1,024 clients in writes per second, and its cycle for one client in seconds.
+    private func measureScale() async throws -> (limit: Double, cycle: Double) {
+        let limits = try await repeated(runs) { try await Limit.measure(load(keys: 1)).operationsPerSecond }
+        let cycles = try await repeated(runs) { try await Limit.measure(load(keys: 1, clients: 1)).cycle }
+        return (limits.median, cycles.median)
+    }
+
+    // MARK: Throughput
+
+    /// Measures the share of the limit, each time with a new cluster.
+    private func share(clients: Int, goal: Double) async throws -> TableRow {
+        let results = try await repeated(runs) { try await BenchRunner().run(load(keys: keys / 100, clients: clients)) }
+        let shares = results.map { $0.ratio ?? .nan }
+        return TableRow(
+            clients == 1 ? "1 client" : "\(Double(clients).grouped) clients", shares.median, unit: "of the limit",
+            goal: .atLeast(goal),
+            details: shares.range + [("limit_ops_s", results.median { $0.limit?.operationsPerSecond ?? .nan })]
+                + results.details)
+    }
+
+    /// Compares two clusters that take turns. Each run lasts until a snapshot, so that it includes their cost.
+    private func throughput(of large: LoadedCluster) async throws -> TableRow {
+        let pairs = try await LoadedCluster.filled(load(keys: keys / 100)) { small in
+            try await repeated(runs) {
+                (
+                    large: try await large.measure { $0.snapshots = 1 },
+                    small: try await small.measure { $0.snapshots = 1 }
+                )
+            }
+        }
+        let ratios = pairs.map { $0.large.measurement.operationsPerSecond / $0.small.measurement.operationsPerSecond }
+        return TableRow(
+            "\(Double(keys).grouped) keys: throughput, against \(Double(keys / 100).grouped) keys", ratios.median,
+            unit: "×", goal: .atLeast(0.65),
+            details: ratios.range + pairs.map(\.large).details + pairs.map(\.small).details.map { ("small_\($0)", $1) })
+    }
+
+    // MARK: Tails
+
+    /// Measures one long run. A percentile needs many snapshots more than it needs repetitions.
+    private func tail(of cluster: LoadedCluster, rate: Double) async throws -> BenchResult {
+        try await cluster.measure { ($0.rate, $0.snapshots) = (max(1, rate), snapshots) }
+    }
+
+    /// Returns the rows for the 99th and the 99.9th percentile.
+    /// - Parameter cycle: The time of one write at the limit, in seconds.
+    static func tailRows(_ result: BenchResult, cycle: Double) -> [TableRow] {
+        let name = "\(Double(result.parameters.keys).grouped) keys at 5 % of the limit"
+        let (p99, p999) = (result.latencies[1] / 1e6, result.latencies[2] / 1e6)
+        var first = TableRow(
+            "\(name): 99th percentile", p99 / cycle, unit: "cycles", goal: .atMost(12),
+            details: [("cycle_us", cycle * 1e6)] + tailDetails(result))
+        first.series = result.measurement.series
+        let second = TableRow(
+            "\(name): 99.9th percentile", p999 / cycle, unit: "cycles", goal: .atMost(20),
+            details: [("p999_ms", p999 * 1000)])
+        return [first, second]
+    }
+
+    /// Returns the row that compares the 99th percentiles of two states.
+    static func largeTailRow(_ large: BenchResult, against small: BenchResult) -> TableRow {
+        var row = TableRow(
+            "\(Double(large.parameters.keys).grouped) keys: 99th percentile at 3 % of the limit, against "
+                + "\(Double(small.parameters.keys).grouped) keys",
+            large.measurement.p99Milliseconds / small.measurement.p99Milliseconds, unit: "×", goal: .atMost(5),
+            details: tailDetails(large) + tailDetails(small).map { ("small_\($0)", $1) })
+        row.name = Row.largeTail.rawValue
+        row.series = large.measurement.series
+        for (name, numbers) in small.measurement.series { row.series["small_\(name)"] = numbers }
+        return row
+    }
+
+    private static func tailDetails(_ result: BenchResult) -> [(String, Double)] {
+        let (parameters, measurement) = (result.parameters, result.measurement)
+        return [("keys", Double(parameters.keys)), ("rate", parameters.rate ?? .nan)] + [result].details + [
+            ("duration_s", measurement.seconds), ("snapshots", Double(result.snapshotRounds)),
+            ("snapshot_mb", Double(measurement.snapshots.last?.bytes ?? 0) / 1e6),
+        ]
+    }
+
+    // MARK: Transfer
+
+    private func transfer() async throws -> TableRow {
+        // 1 GiB for a million keys.
+        let scenario = Scenario(.catchUp, of: load(keys: 1), repetitions: runs, keys: keys * 16_384 / 1_000_000)
+        let bytes = scenario.cluster.keys * scenario.cluster.size
+        let probe = BandwidthProbe(bytes: min(bytes, 256 << 20))
+        let bandwidth = try await repeated(runs) { try probe.run() / 1e6 }.median
+        let rates = try await BenchRunner().measure(scenario)
+        let shares = rates.map { $0 / bandwidth }
+        return TableRow(
+            "a snapshot of \(Double(bytes >> 20).grouped) MiB to an empty follower", shares.median,
+            unit: "of the disk's bandwidth", goal: .atLeast(0.3),
+            details: shares.range + [("mb_s", rates.median), ("disk_mb_s", bandwidth)])
+    }
+}
