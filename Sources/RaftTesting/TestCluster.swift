@@ -1,125 +1,54 @@
 public import RaftCore
 public import RaftMembership
+import RaftPlatform
 import Synchronization
 
 /// A replicated state machine in the test process, for tests of gateways and other services.
 ///
 /// It applies every command at once, like a healthy cluster. Set ``failure`` to see how a service handles errors.
-/// Its time stands still until you call ``advance(by:)``. A
-/// stored state machine is opened, continues where its database is, and commits after each batch of commands.
+/// Its time stands still until you call ``advance(by:)``.
 ///
 /// ```swift
 /// let counter = TestCluster(Counter())
 /// let service = MyService(counter)
 /// counter.failure = RaftError(.notLeader, "there is no leader")
 /// ```
+///
+/// A stored state machine is opened, and continues with its index and its time. Each batch of commands is one
+/// transaction, and reads, outputs and streams see it only after the commit. If the disk stays full or locked, the
+/// batch is undone and rejected with `diskFull`. At any other error the state machine halts, as in a node.
 public final class TestCluster<Machine: StateMachine>: RaftNode {
-    /// A command that was proposed.
-    struct Call: Sendable {
-        var command: [UInt8]
-        /// The result that the caller got.
-        var result: Result<Machine.Output, RaftError>
-    }
-
-    private struct State {
-        var machine: Machine
-        var applied: LogIndex = 0
-        var failure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
-        var calls: [Call] = []
-        /// The state on disk; nil for a state machine in memory.
-        var store: StateStore?
-        var time = Duration.zero
-        var leadership = RaftLeadership(term: 1, leader: LeaderHint(id: 1), role: .leader)
-        var leadershipReaders: [AsyncStream<RaftLeadership>.Continuation] = []
-        let outputs = OutputFeed<Machine.Output>()
-        /// Nil until the first stream opens.
-        var streams: StreamHub?
-
-        init(machine: Machine) {
-            self.machine = machine
-            do {
-                store = try machine.stored.map(StateStore.init(opening:))
-                applied = store?.committed.last.index ?? applied
-            } catch {
-                failure = RaftError(.stopped, "the state machine could not read its state: \(error)")
-            }
-        }
-
-        /// Applies the commands as one batch, and makes it durable as a node does (rule C5).
-        mutating func apply(batch commands: [Machine.Command]) -> [Result<Machine.Output, RaftError>] {
-            let before = applied
-            let results = commands.map { apply($0) }
-            defer { outputs.publish() }
-            guard let store, applied > before else { return results }
-            do {
-                // A real node refuses the database of this cluster.
-                var state = FrameworkState()
-                (state.last, state.cluster) = (LogID(term: 1, index: applied), ClusterID(high: 0, low: 1))
-                state.version = Machine.version
-                try store.commit(&state)
-                return results
-            } catch {
-                let reason = "the state machine could not write its state at entry \(applied): \(error)"
-                failure = RaftError(.stopped, reason)
-                return results.map { _ in .failure(RaftError(.failed, reason)) }
-            }
-        }
-
-        /// Applies the command of each timer that is due until `end`, at its deadline (rule K4).
-        mutating func runTimers(until end: Duration) {
-            defer { time = end }
-            var last: (deadline: Duration, repeats: Int)?
-            while Machine.usesTime, failure == nil, let timer = machine.nextTimer, timer.deadline <= end {
-                last = (timer.deadline, last?.deadline == timer.deadline ? (last?.repeats ?? 0) + 1 : 0)
-                // A node slows such a timer down.
-                if last?.repeats == 100 { return }
-                time = max(time, timer.deadline)
-                let count = calls.count
-                _ = apply(batch: [timer.command])
-                calls.removeLast(calls.count - count)
-            }
-        }
-
-        mutating func apply(_ command: Machine.Command) -> Result<Machine.Output, RaftError> {
-            let bytes: [UInt8]
-            do {
-                bytes = try Machine.encoded(command)
-            } catch {
-                return .failure(RaftError(.refused, "the command cannot be encoded: \(error)", outcome: .rejected))
-            }
-            var result: Result<Machine.Output, RaftError>
-            if let failure, failure.outcome == .rejected {
-                result = .failure(failure)
-            } else {
-                applied = applied.next
-                machine.advance(
-                    to: EntryPosition(index: applied, time: Machine.usesTime ? time : .zero, version: Machine.version))
-                do {
-                    let output = try machine.apply(command)
-                    if outputs.hasReaders { outputs.collect(output, at: applied) }
-                    if let streams, streams.hasWaiting { streams.applied(to: machine) }
-                    result = .success(output)
-                } catch {
-                    result = .failure(RaftError(refusal: error))
-                }
-                if let failure { result = .failure(failure) }
-            }
-            calls.append(Call(command: bytes, result: result))
-            return result
-        }
-    }
-
-    private let state: Mutex<State>
+    private let state: Mutex<TestClusterState<Machine>>
+    /// The threads that call a stored state machine, which may block. Nil for a state machine in memory.
+    private let threads: (writer: WorkerThread, readers: ReaderPool)?
     /// Called before each result is returned.
     private let delay: @Sendable () async -> Void
 
     /// Creates a cluster whose state machine has this state.
+    ///
+    /// If a stored state machine cannot be opened, ``failure`` has the reason.
     public convenience init(_ machine: Machine) { self.init(machine) {} }
 
     init(_ machine: Machine, delay: @escaping @Sendable () async -> Void) {
-        state = Mutex(State(machine: machine))
+        let first = TestClusterState(machine: machine)
+        clock.advance(to: first.time)
+        state = Mutex(first)
+        threads = machine.stored.map { _ in
+            // Each read that waits has a task, so the test bounds their number.
+            (WorkerThread(name: "raft-machine"), ReaderPool(limit: .max) { ReaderThread() })
+        }
         self.delay = delay
     }
+
+    /// Closes a stored state machine, and ends streams and outputs. Later calls fail with `stopped`.
+    ///
+    /// Releasing the last reference has the same effect. Call this before you open the same files again.
+    public func close() {
+        state.withLock { $0.close() }
+        threads?.readers.stop()
+    }
+
+    deinit { close() }
 
     /// The present state of the state machine.
     public var machine: Machine { state.withLock { $0.machine } }
@@ -127,9 +56,10 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// The error of every call from now on, and of the open streams. Nil, the default, for none.
     ///
     /// If its outcome is `unknown`, commands are applied all the same. If it is `rejected`, they are not.
+    /// The error of a cluster that is closed or has halted cannot be changed.
     public var failure: RaftError? {
         get { state.withLock { $0.failure } }
-        set { state.withLock { $0.failure = newValue } }
+        set { state.withLock { $0.injectedFailure = newValue } }
     }
 
     /// Whether this node leads. Default: true. Each change begins a new term; commands are applied in either case.
@@ -158,21 +88,13 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// The log's time as a clock, for code under test that sleeps or measures time.
     public let clock = TestClock()
 
-    deinit {
-        state.withLock { state in
-            state.outputs.finish()
-            state.store?.close()
-            for reader in state.leadershipReaders { reader.finish() }
-        }
-    }
-
     public var outputs: RaftOutputs<Machine.Output> { state.withLock { $0.outputs.subscribe() } }
 
     public var leadership: AsyncStream<RaftLeadership> {
         AsyncStream(bufferingPolicy: .bufferingNewest(1)) { reader in
             state.withLock { state in
                 reader.yield(state.leadership)
-                state.leadershipReaders.append(reader)
+                if state.isClosed { reader.finish() } else { state.leadershipReaders.append(reader) }
             }
         }
     }
@@ -215,18 +137,27 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
-        try await presentMachine().withReader(body)
+        try await use { try $0.withReader(body) }.get()
     }
 
-    private func presentMachine() async throws(RaftError) -> Machine {
+    /// Runs `body` on this task, or on a reader's thread if the state is on disk (rule C13).
+    private func use<Value: Sendable>(
+        _ body: @escaping @Sendable (Machine) throws -> Value
+    ) async throws(RaftError) -> Result<Value, any Error> {
         let (machine, failure) = state.withLock { ($0.machine, $0.failure) }
         await delay()
         if let failure { throw failure }
-        return machine
+        guard let readers = threads?.readers else { return Result { try body(machine) } }
+        let result: Result<Value, any Error>? = await withCheckedContinuation { continuation in
+            let runs = readers.run { continuation.resume(returning: Result { try body(machine) }) }
+            if !runs { continuation.resume(returning: nil) }
+        }
+        guard let result else { throw TestClusterState<Machine>.closed }
+        return result
     }
 
     /// The commands that were proposed so far, in order.
-    var calls: [Call] { state.withLock { $0.calls } }
+    var calls: [TestClusterState<Machine>.Call] { state.withLock { $0.calls } }
 
     public func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
         try await propose(batch: [command])[0].get()
@@ -235,23 +166,31 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
-        let results = state.withLock { state in
-            defer { state.runTimers(until: state.time) }
-            return state.apply(batch: commands)
+        let apply = { @Sendable [self] in
+            state.withLock { state in
+                defer { state.runTimers(until: state.time) }
+                return state.propose(commands)
+            }
+        }
+        let results: [Result<Machine.Output, RaftError>]
+        if let writer = threads?.writer {
+            results = await withCheckedContinuation { done in writer.schedule { done.resume(returning: apply()) } }
+        } else {
+            results = apply()
         }
         await delay()
         return results
     }
 
     public func query(_ query: Machine.Query, _ guarantee: ReadGuarantee) async throws(RaftError) -> Machine.Answer {
-        let machine = try await presentMachine()
-        do { return try machine.answer(query) } catch { throw RaftError(refusal: error) }
+        let answer = try await use { try $0.answer(query) }
+        do { return try answer.get() } catch { throw RaftError(refusal: error) }
     }
 
     public func stream(_ query: Machine.Query, _ guarantee: ReadGuarantee) -> RaftStream<Machine.Answer> {
         RaftStream { [self] in
             let stream = state.withLock { state in
-                let hub = state.streams ?? makeStreamHub()
+                let hub = state.streams ?? makeStreamHub(for: state.machine)
                 state.streams = hub
                 let stream = NodeStream<Machine>(query, in: hub)
                 if let failure = state.failure { stream.end(failure) } else { stream.begin() }
@@ -264,10 +203,22 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         }
     }
 
-    private func makeStreamHub() -> StreamHub {
-        StreamHub { [weak self] hub in
+    private func makeStreamHub(for machine: Machine) -> StreamHub {
+        if let readers = threads?.readers {
+            // The pool refuses work only after `close`, which has ended the streams.
+            return StreamHub { hub in _ = readers.run { hub.serve(machine) } }
+        }
+        return StreamHub { [weak self] hub in
             guard let self else { return }
             Task { self.state.withLock { hub.serve($0.machine) } }
         }
     }
+}
+
+/// A thread for the reads of a stored state machine.
+private struct ReaderThread: SerialQueue {
+    private let thread = WorkerThread(name: "raft-read")
+
+    func schedule(_ job: any Job) { thread.schedule { job.run() } }
+    func stop() { thread.stop() }
 }

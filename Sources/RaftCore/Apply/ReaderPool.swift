@@ -4,7 +4,7 @@ import Synchronization
 /// The threads on which a state on disk is read, so that slow queries delay neither commands nor tasks (rule C13).
 ///
 /// A thread is created when all others are busy. Any thread may use this object.
-final class ReaderPool: Sendable {
+package final class ReaderPool: Sendable {
     private struct State {
         var queues: [any SerialQueue] = []
         var idle: [any SerialQueue] = []
@@ -15,23 +15,27 @@ final class ReaderPool: Sendable {
     /// The maximum number of threads. `StoredStateMachine` promises it.
     static let threads = 16
 
-    private let environment: any RuntimeEnvironment
+    private let makeQueue: @Sendable () -> any SerialQueue
     /// The maximum number of reads that wait for a thread.
     private let limit: Int
     private let state = Mutex(State())
 
-    init(in environment: any RuntimeEnvironment, limit: Int) {
-        self.environment = environment
+    convenience init(in environment: any RuntimeEnvironment, limit: Int) {
+        self.init(limit: limit) { environment.makeQueue(for: .read) }
+    }
+
+    package init(limit: Int, makeQueue: @escaping @Sendable () -> any SerialQueue) {
+        self.makeQueue = makeQueue
         self.limit = limit
     }
 
     /// Runs `work` soon, or returns false if too much work waits.
-    func run(_ work: @escaping @Sendable () -> Void) -> Bool {
+    package func run(_ work: @escaping @Sendable () -> Void) -> Bool {
         state.withLock { state in
             guard !state.isStopped, state.waiting.count < limit else { return false }
             state.waiting.append(work)
             if state.idle.isEmpty, state.queues.count < Self.threads {
-                state.queues.append(environment.makeQueue(for: .read))
+                state.queues.append(makeQueue())
                 state.idle = state.queues.suffix(1)
             }
             // Within the lock, so that `stop` comes later. These queues never run a job on the calling thread.
@@ -52,7 +56,7 @@ final class ReaderPool: Sendable {
     }
 
     /// Ends the threads after the work that waits.
-    func stop() {
+    package func stop() {
         let queues = state.withLock { state in
             state.isStopped = true
             return state.queues

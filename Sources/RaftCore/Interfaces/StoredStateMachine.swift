@@ -87,5 +87,5 @@ extension StateMachine {
 
 extension Error {
     /// Whether a stored state machine may succeed if the same call is made later.
-    var isTemporary: Bool { (self as? StorageError).map { $0.code == .full || $0.code == .locked } ?? false }
+    package var isTemporary: Bool { (self as? StorageError).map { $0.code == .full || $0.code == .locked } ?? false }
 }

@@ -23,7 +23,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
     /// The longest time for which the suite waits for something to happen.
     public var timeout = Duration.seconds(20)
 
-    let machine: Machine
+    let machine: @Sendable () throws -> Machine
     let command: @Sendable (inout SeededRandom) -> Machine.Command
     let gateway: @Sendable (TestEndpoint, TestCluster<Machine>, ClientRole) async throws -> any Service
     /// Whether the gateway knows the roles of clients.
@@ -32,13 +32,14 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
 
     /// Creates the suite for a gateway whose clients have roles.
     /// - Parameters:
-    ///   - machine: A state machine to which nothing was applied.
+    ///   - machine: A state machine to which nothing was applied. The expression is evaluated for each property, so
+    ///     create a stored state machine within it. That one may find the files of the property before.
     ///   - command: Makes a command that the gateway's protocol can express, from the given source of chance.
     ///   - gateway: Makes the gateway, which must listen at the endpoint, and give all clients the role.
     ///   - client: Connects to the endpoint, sends a command in the gateway's protocol, and returns the reply. Throws
     ///     if there is none, because the connection fails or ends.
     public init(
-        _ machine: Machine,
+        _ machine: @autoclosure @escaping @Sendable () throws -> Machine,
         command: @escaping @Sendable (inout SeededRandom) -> Machine.Command,
         gateway: @escaping @Sendable (TestEndpoint, TestCluster<Machine>, ClientRole) async throws -> any Service,
         client: @escaping @Sendable (TestEndpoint, Machine.Command) async throws -> GatewayReply<Machine.Output>
@@ -51,13 +52,13 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
 
     /// Creates the suite for a service that knows no roles, such as an application of a web framework.
     public init(
-        _ machine: Machine,
+        _ machine: @autoclosure @escaping @Sendable () throws -> Machine,
         command: @escaping @Sendable (inout SeededRandom) -> Machine.Command,
         gateway: @escaping @Sendable (TestEndpoint, TestCluster<Machine>) async throws -> any Service,
         client: @escaping @Sendable (TestEndpoint, Machine.Command) async throws -> GatewayReply<Machine.Output>
     ) {
         self.init(
-            machine, command: command, gateway: { endpoint, cluster, _ in try await gateway(endpoint, cluster) },
+            try machine(), command: command, gateway: { endpoint, cluster, _ in try await gateway(endpoint, cluster) },
             client: client)
         hasRoles = false
     }

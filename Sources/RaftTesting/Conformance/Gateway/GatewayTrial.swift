@@ -29,10 +29,11 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         // Results come after different times, so that a gateway gets them in another order than it has sent the
         // commands.
         let delays = Shared(random)
-        cluster = TestCluster(suite.machine) {
+        cluster = TestCluster(try suite.machine()) {
             let milliseconds = delays.change { $0.index(below: 5) }
             try? await Task.sleep(for: .milliseconds(milliseconds))
         }
+        if let failure = cluster.failure { throw ConformanceFailure(property, failure.message) }
         let service: any Service
         do {
             service = try await suite.gateway(endpoint, cluster, property == .roles ? .read : .write)
@@ -59,6 +60,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     func stop() async {
         await group.triggerGracefulShutdown()
         if await !wait(atMost: suite.timeout, for: { ending.value != nil }) { running.value?.cancel() }
+        cluster.close()
     }
 
     // MARK: Properties

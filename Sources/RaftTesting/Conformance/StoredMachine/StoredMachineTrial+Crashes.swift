@@ -102,13 +102,14 @@ extension StoredMachineTrial {
         defer { log.withoutSteps { replica.close() } }
         replica.committed = end / 2
         try replica.sync()
-        var commits = [Commit(position: replica.committed, records: replica.records)]
+        let first = Commit(position: replica.committed, records: replica.records)
+        var isSynced = false
         func failedCall() -> String? { recording.calls().first(where: \.hasFailed).map { "\($0)" } }
 
         func repeating(_ call: () throws -> Void) throws {
             do {
                 return try call()
-            } catch let error as FailedMachineCall where error.isTemporary {
+            } catch let error as FailedMachineCall where error.cause.isTemporary {
                 recording.fail(nil)
                 log.add("get \(failedCall() ?? "an error"), and free the disk")
             }
@@ -123,17 +124,18 @@ extension StoredMachineTrial {
             try repeating { try replica.sync() }
             recording.fail(nil)
             try replica.requireLastCommit()
-            commits = []
+            isSynced = true
         } catch let error as FailedMachineCall {
             // The node stops, or its state machine halts.
             guard case .once = fault, failedCall() != nil else { throw failure("\(error); expected the code `full`") }
         }
         recording.fail(nil)
-        commits.append(Commit(position: end, records: replica.attemptedRecords))
+        let all = [first] + replica.attempts.map { Commit(position: $0.position, records: $0.records) }
+        let commits = isSynced ? Array(all.suffix(1)) : all
         let states = CrashStates(before: before, inodes: inodes, calls: recording.calls())
         guard let failed = failedCall() else { return false }
         try states.powerLost(from: states.calls.count, most: 0, using: &random) { state in
-            let result = commits.count == 1 ? "the sync returned" : "a call threw"
+            let result = isSynced ? "the sync returned" : "a call threw"
             _ = try commit(in: state.image, among: commits, after: "\(result) after \(failed); then \(state.crash)")
         }
         return true
@@ -150,10 +152,12 @@ extension StoredMachineTrial {
         let snapshot = try snapshot(at: (end * 2 + 2) / 3)
         log.add("open a new state machine")
         let replica = try StoredReplica(self, in: directory)
-        var commits: [Commit] = []
+        var commits = [Commit(position: 0, records: [:])]
         func note(syncing: Bool) throws {
-            commits.append(
-                Commit(position: replica.committed, records: replica.records, returned: recording.calls().count))
+            let returned = recording.calls().count
+            commits += replica.attempts[(commits.count - 1)...].map {
+                Commit(position: $0.position, records: $0.records, returned: returned)
+            }
             guard syncing else { return }
             try replica.sync()
             commits[commits.count - 1].synced = recording.calls().count

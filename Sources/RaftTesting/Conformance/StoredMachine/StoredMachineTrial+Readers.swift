@@ -38,8 +38,7 @@ extension StoredMachineTrial {
     private func readAllTheTime() throws {
         let snapshot = try snapshot(at: end / 2)
         let replica = try open()
-        let ends = batches(to: end)
-        let allowed = ([0, snapshot.position] + ends).map { expected[$0].reads }
+        let allowed = expected.map(\.reads)
         let (isDone, rounds, problem) = (Shared(false), Shared(0), Shared<String?>(nil))
         log.add("begin to read on another thread")
         let reader = WorkerThread { [suite, machine = replica.machine] in
@@ -60,7 +59,7 @@ extension StoredMachineTrial {
             block { rounds.value > round }
             if let problem = problem.value { throw failure(problem) }
         }
-        for position in ends {
+        for position in batches(to: end) {
             try replica.commit(through: position)
             if random.chance(300) { try replica.sync() }
             try requireWholeCommits()

@@ -80,7 +80,7 @@ extension StoredMachineTrial {
 
     func rollingBack() throws {
         let replica = try open()
-        for position in batches(to: end) {
+        for position in batches(to: end) where position > replica.committed {
             // The batch that is undone may be longer than the next one.
             try replica.apply(through: Int.random(in: position...end, using: &random))
             replica.rollback()

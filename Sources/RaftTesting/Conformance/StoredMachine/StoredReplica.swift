@@ -6,8 +6,6 @@ struct FailedMachineCall: Error, CustomStringConvertible {
     let name: String
     let cause: any Error
 
-    /// Whether a node makes the call again.
-    var isTemporary: Bool { (cause as? StorageError).map { $0.code == .full || $0.code == .locked } ?? false }
     var description: String { "`\(name)` threw: \(cause)" }
 }
 
@@ -21,8 +19,8 @@ final class StoredReplica<Machine: StoredStateMachine> {
     var committed = 0 { didSet { applied = committed } }
     /// The records of the last commit.
     private(set) var records: Records = [:]
-    /// The records of the last commit or install that was tried. One that threw may have reached the disk.
-    private(set) var attemptedRecords: Records = [:]
+    /// Each commit and install that was tried. One that threw may have reached the disk too.
+    private(set) var attempts: [(position: Int, records: Records)] = []
     private var applied = 0
     private var isOpen = false
     private let trial: StoredMachineTrial<Machine>
@@ -88,11 +86,19 @@ final class StoredReplica<Machine: StoredStateMachine> {
     }
 
     /// Applies the entries up to a position, and compares their outcomes with those of the first run.
+    ///
+    /// After `TransactionLost` it commits the entries before that command, as a node does.
     func apply(through position: Int) throws {
-        for entry in trial.entries[applied..<position] {
-            guard let outcome = try apply(entry), let expected = entry.outcome else { continue }
-            guard Machine.areEqual(outcome, expected) else {
-                throw trial.failure("the command gave \(outcome), and \(expected) on another node")
+        while applied < position {
+            let (before, entry) = (applied, trial.entries[applied])
+            do {
+                guard let outcome = try apply(entry), let expected = entry.outcome else { continue }
+                guard Machine.areEqual(outcome, expected) else {
+                    throw trial.failure("the command gave \(outcome), and \(expected) on another node")
+                }
+            } catch let error as FailedMachineCall where error.cause is TransactionLost && before > committed {
+                rollback()
+                try commit(through: before)
             }
         }
     }
@@ -101,10 +107,11 @@ final class StoredReplica<Machine: StoredStateMachine> {
     func commit(_ changes: [StateRecord]? = nil) throws {
         trial.log.add("commit")
         let changes = changes ?? randomRecords(at: applied, mayDelete: true)
-        attemptedRecords = records
-        for change in changes { attemptedRecords[change.key] = change.value.isEmpty ? nil : change.value }
+        var next = records
+        for change in changes { next[change.key] = change.value.isEmpty ? nil : change.value }
+        attempts.append((applied, next))
         try call("commit") { try machine.commit(changes) }
-        (records, committed) = (attemptedRecords, applied)
+        (records, committed) = (next, applied)
     }
 
     /// Applies the entries up to a position as one batch.
@@ -177,12 +184,13 @@ final class StoredReplica<Machine: StoredStateMachine> {
             return Array(bytes[offset..<end])
         }
         let all = randomRecords(at: snapshot.position, mayDelete: false)
-        attemptedRecords = Records(uniqueKeysWithValues: all.map { ($0.key, $0.value) })
+        let next = Records(uniqueKeysWithValues: all.map { ($0.key, $0.value) })
+        attempts.append((snapshot.position, next))
         try call("install") { try machine.install(source, records: all) }
         guard source.remaining == 0 else {
             throw trial.failure("`install` returned without the last \(source.remaining) bytes of the snapshot")
         }
-        (records, committed) = (attemptedRecords, snapshot.position)
+        (records, committed) = (next, snapshot.position)
     }
 
     // MARK: Comparing

@@ -1,0 +1,184 @@
+import RaftCore
+import RaftMembership
+
+/// The state machine of a ``TestCluster``, and the code that applies commands to it. The cluster's lock protects it.
+struct TestClusterState<Machine: StateMachine> {
+    typealias Outcome = Result<Machine.Output, RaftError>
+
+    /// A command that was proposed.
+    struct Call: Sendable {
+        var command: [UInt8]
+        /// The result that the caller got.
+        var result: Outcome
+    }
+
+    /// The error of a stored state machine at the command with this position in its batch.
+    private struct FailedCommand: Error {
+        let position: Int
+        let cause: any Error
+    }
+
+    static var closed: RaftError { RaftError(.stopped, "this TestCluster is closed", outcome: .rejected) }
+
+    private(set) var machine: Machine
+    private(set) var applied: LogIndex = 0
+    private(set) var time = Duration.zero
+    private(set) var calls: [Call] = []
+    private(set) var isClosed = false
+    /// The error that the test has set.
+    var injectedFailure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
+    var leadership = RaftLeadership(term: 1, leader: LeaderHint(id: 1), role: .leader)
+    var leadershipReaders: [AsyncStream<RaftLeadership>.Continuation] = []
+    let outputs = OutputFeed<Machine.Output>()
+    /// Nil until the first stream opens.
+    var streams: StreamHub?
+    /// The state on disk; nil for a state machine in memory.
+    private var store: StateStore?
+    /// The reason why nothing is applied any more.
+    private var finalFailure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
+
+    var failure: RaftError? { finalFailure ?? injectedFailure }
+
+    init(machine: Machine) {
+        self.machine = machine
+        do {
+            store = try machine.stored.map(StateStore.init(opening:))
+            if let store { try resume(from: store) }
+        } catch {
+            store?.close()
+            finalFailure = RaftError(.stopped, "the state machine cannot be opened: \(error)", outcome: .rejected)
+        }
+    }
+
+    private mutating func resume(from store: StateStore) throws {
+        let last = store.committed
+        (applied, time) = (last.last.index, .nanoseconds(last.sessions.time))
+        guard last.version <= Machine.version else {
+            throw StorageError(.tooNew, "its state has version \(last.version), and it knows only \(Machine.version)")
+        }
+        guard applied == .zero || last.version < Machine.version else { return }
+        // A cluster begins, and raises its version, with an entry without a command. A database makes its tables there.
+        advanceToNextEntry()
+        try commit(to: store)
+    }
+
+    mutating func close() {
+        (isClosed, finalFailure) = (true, Self.closed)
+        outputs.finish()
+        store?.close()
+        for reader in leadershipReaders { reader.finish() }
+        leadershipReaders = []
+    }
+
+    // MARK: Applying
+
+    /// Applies the commands of a caller as one batch.
+    mutating func propose(_ commands: [Machine.Command]) -> [Outcome] {
+        let encoded = commands.map { command in Result { try Machine.encoded(command) } }
+        var results = apply(zip(commands, encoded).compactMap { (try? $1.get()) == nil ? nil : $0 })[...]
+        return encoded.map { bytes in
+            switch bytes {
+            case .success(let bytes):
+                let result = results.removeFirst()
+                calls.append(Call(command: bytes, result: result))
+                return result
+            case .failure(let error):
+                return .failure(RaftError(.refused, "the command cannot be encoded: \(error)", outcome: .rejected))
+            }
+        }
+    }
+
+    /// Applies the command of each timer that is due until `end`, at its deadline (rule K4).
+    mutating func runTimers(until end: Duration) {
+        defer { time = end }
+        var last: (deadline: Duration, repeats: Int)?
+        while Machine.usesTime, failure == nil, let timer = machine.nextTimer, timer.deadline <= end {
+            last = (timer.deadline, last?.deadline == timer.deadline ? (last?.repeats ?? 0) + 1 : 0)
+            // A node slows such a timer down.
+            if last?.repeats == 100 { return }
+            time = max(time, timer.deadline)
+            _ = apply([timer.command])
+        }
+    }
+
+    private mutating func apply(_ commands: [Machine.Command]) -> [Outcome] {
+        let failure = failure
+        if let failure, failure.outcome == .rejected { return commands.map { _ in .failure(failure) } }
+        defer { outputs.publish() }
+        let results: [Outcome]
+        if let store {
+            results = applyAndCommit(commands, to: store)
+        } else {
+            results = commands.map { command in
+                do { return .success(try execute(command)) } catch { return .failure(RaftError(refusal: error)) }
+            }
+        }
+        return failure.map { failure in results.map { _ in .failure(failure) } } ?? results
+    }
+
+    private mutating func execute(_ command: Machine.Command) throws -> Machine.Output {
+        advanceToNextEntry()
+        let output = try machine.apply(command)
+        if outputs.hasReaders { outputs.collect(output, at: applied) }
+        if store == nil, let streams, streams.hasWaiting { streams.applied(to: machine) }
+        return output
+    }
+
+    private mutating func advanceToNextEntry() {
+        applied = applied.next
+        let time = Machine.usesTime ? time : .zero
+        machine.advance(to: EntryPosition(index: applied, time: time, version: Machine.version))
+    }
+
+    // MARK: A state on disk
+
+    /// Applies the commands in one transaction, and undoes it at an error, as a node does (rule C13).
+    /// - Parameter attempts: How often the batch is tried while the disk is full or locked.
+    private mutating func applyAndCommit(
+        _ commands: [Machine.Command], to store: StateStore, attempts: Int = 5
+    ) -> [Outcome] {
+        guard !commands.isEmpty else { return [] }
+        do {
+            let results = try commands.enumerated().map { position, command -> Outcome in
+                do {
+                    return .success(try execute(command))
+                } catch let refusal as CommandRefused {
+                    return .failure(RaftError(refusal: refusal))
+                } catch let error where !error.isTemporary {
+                    throw FailedCommand(position: position, cause: error)
+                }
+            }
+            try commit(to: store)
+            streams?.stateReplaced()
+            return results
+        } catch {
+            applied = store.rollback().last.index
+            outputs.discard()
+            if error.isTemporary {
+                if attempts > 1 { return applyAndCommit(commands, to: store, attempts: attempts - 1) }
+                let rejection = RaftError(.diskFull, "the state cannot be written: \(error)", outcome: .rejected)
+                return commands.map { _ in .failure(rejection) }
+            }
+            // The failed command may have done half of its work. Those before it are applied again, without it.
+            let failed = error as? FailedCommand ?? FailedCommand(position: 0, cause: error)
+            let results = applyAndCommit(Array(commands[..<failed.position]), to: store)
+            if let finalFailure { return results + commands[failed.position...].map { _ in .failure(finalFailure) } }
+            if failed.cause is TransactionLost, failed.position > 0 {
+                return results + applyAndCommit(Array(commands[failed.position...]), to: store)
+            }
+            let reason = "the state machine has halted before entry \(applied.next): \(failed.cause)"
+            let halt = RaftError(.halted, reason, outcome: .rejected)
+            finalFailure = halt
+            return results + commands[failed.position...].map { _ in .failure(halt) }
+        }
+    }
+
+    private func commit(to store: StateStore) throws {
+        var state = store.committed
+        // A real node refuses the database of this cluster.
+        (state.last, state.cluster) = (LogID(term: 1, index: applied), ClusterID(high: 0, low: 1))
+        state.version = Machine.version
+        if Machine.usesTime { _ = state.sessions.advance(to: UInt64(clamping: time.attoseconds / 1_000_000_000)) }
+        try store.commit(&state)
+    }
+}
