@@ -42,12 +42,14 @@ extension RaftStatus {
             for id in nodes { writer.write(id.rawValue) }
         }
         writer.write(UInt32(clamping: availableVersion ?? 0))
-        writer.write(UInt8((failure == nil ? 0 : 1) | (isDiskFull ? 2 : 0) | (halt == nil ? 0 : 4)))
+        let flags = [failure != nil, isDiskFull, halt != nil, library != nil]
+        writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let failure { writer.writeString(failure) }
         if let halt {
             writer.write(halt.index.rawValue)
             writer.writeString(halt.reason)
         }
+        if let library { writer.writeString(library) }
         return writer.bytes
     }
 
@@ -85,11 +87,12 @@ extension RaftStatus {
         for _ in 0..<(try reader.read(UInt16.self)) { outdatedMembers.append(NodeID(try reader.read())) }
         let version: UInt32 = try reader.read()
         availableVersion = version == 0 ? nil : Int(version)
-        let hasFailed: Bool
-        let hasHalted: Bool
-        (hasFailed, isDiskFull, hasHalted) = try reader.readFlags(count: 3)
-        if hasFailed { failure = try reader.readString() }
-        if hasHalted { halt = Halt(index: LogIndex(try reader.readBounded()), reason: try reader.readString()) }
+        let flags: UInt8 = try reader.read()
+        guard flags < 16 else { throw .outOfBounds(reader.offset - 1) }
+        isDiskFull = flags & 2 != 0
+        if flags & 1 != 0 { failure = try reader.readString() }
+        if flags & 4 != 0 { halt = Halt(index: LogIndex(try reader.readBounded()), reason: try reader.readString()) }
+        if flags & 8 != 0 { library = try reader.readString() }
     }
 }
 

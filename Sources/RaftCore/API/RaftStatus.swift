@@ -55,6 +55,8 @@ public struct RaftStatus: Hashable, Sendable {
     /// A later version of the state machine that all members know, and that `RaftOptions.holdsVersion` keeps from being
     /// used. Nil if there is none, or if this node does not lead.
     public var availableVersion: Int?
+    /// The ``StateMachine/library`` of this node, such as `SQLite 3.40.1`.
+    public var library: String?
 
     // MARK: Load
 

@@ -51,7 +51,7 @@ package final class Driver: Job, @unchecked Sendable {
         self.host = host
         self.onFailure = onFailure
         mailbox = host.mailbox
-        observer = Observer(engine, on: host, tracer: tracer)
+        observer = Observer(engine, on: host, library: MachineRelease(of: machine).library, tracer: tracer)
         applyQueue = ApplyQueue(machine, engine, on: host, crashes: crashes, store: store, tracer: tracer)
         snapshots = SnapshotService(of: engine.group, on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, observer: observer)

@@ -5,6 +5,7 @@ package struct MachineRelease: Sendable {
     package let version: Int
     /// Whether entries need the log's time (rule K3).
     package private(set) var usesTime = false
+    private(set) var library: String?
     private var name = ""
     /// Decodes a command, and returns the version that it needs (rule C9).
     package let versionOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> Int
@@ -21,6 +22,7 @@ package struct MachineRelease: Sendable {
         }
         self = MachineRelease(version: Machine.version) { try Machine.version(ofEncoded: $0) }
         usesTime = Machine.usesTime
+        library = Machine.library
         var scalars = Machine.name.unicodeScalars
         while String(scalars).utf8.count > MembershipCodec.maximumNameBytes { scalars.removeLast() }
         name = String(scalars)

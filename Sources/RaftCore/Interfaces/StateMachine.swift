@@ -116,6 +116,9 @@ public protocol StateMachine: Sendable {
     /// Returns the version that a command needs. Until the cluster uses it, the command is refused. Default: 1.
     static func version(of command: Command) -> Int
 
+    /// A library on which results depend, with its version, such as `SQLite 3.40.1`. The status shows it. Default: nil.
+    static var library: String? { get }
+
     // MARK: Applying
 
     /// Whether applying a command takes only microseconds, so that it may run on the driver's queue. Default: false.
@@ -217,6 +220,7 @@ extension StateMachine {
     public var nextTimer: CommandTimer<Command>? { nil }
     public static var version: Int { 1 }
     public static func version(of command: Command) -> Int { 1 }
+    public static var library: String? { nil }
     public mutating func advance(to entry: EntryPosition) {}
     public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }

@@ -10,6 +10,7 @@ import Synchronization
 package final class Observer: @unchecked Sendable {
     let tracer: RaftTracer
     private let host: NodeHost
+    private let library: String?
     /// The open tracing spans; nil if spans are not recorded.
     private let spans: OpenSpans?
     /// The last metrics of a node that has stopped.
@@ -27,7 +28,8 @@ package final class Observer: @unchecked Sendable {
     /// The reason why the node has stopped; nil while it runs.
     @exclusivity(unchecked) private var failure: String?
 
-    init(_ engine: RaftEngine, on host: NodeHost, tracer: RaftTracer) {
+    init(_ engine: RaftEngine, on host: NodeHost, library: String?, tracer: RaftTracer) {
+        self.library = library
         self.tracer = tracer
         self.host = host
         spans = OpenSpans(tracer)
@@ -203,7 +205,9 @@ package final class Observer: @unchecked Sendable {
     // MARK: Status, metrics and subscribers
 
     func status(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) -> RaftStatus {
-        RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
+        var status = RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
+        status.library = library
+        return status
     }
 
     func metrics(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) -> RaftMetrics {

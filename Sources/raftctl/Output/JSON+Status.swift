@@ -32,6 +32,7 @@ extension JSON {
             "diskFull": status.isDiskFull,
             "halt": status.halt.map { ["index": $0.index.rawValue, "reason": $0.reason] as JSON },
             "failure": status.failure,
+            "library": status.library,
             "members": members(status),
             "membership": membership(status),
             "unreachableMembers": status.unreachableMembers.map(\.rawValue),

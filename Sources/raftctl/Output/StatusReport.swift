@@ -61,7 +61,14 @@ struct StatusReport {
                 failures.append(error.message)
             }
         }
-        return table.text + failures.map { EscapedText.line($0) + "\n" }.joined()
+        return table.text + (libraries + failures).map { EscapedText.line($0) + "\n" }.joined()
+    }
+
+    /// A line for each library that state machines name, such as `SQLite 3.40.1: node 1, 2`.
+    private var libraries: [String] {
+        Set(answers.compactMap(\.library)).sorted().map { library in
+            "\(library): node " + answers.filter { $0.library == library }.map { "\($0.node)" }.joined(separator: ", ")
+        }
     }
 
     private static func warning(ofUnreachable id: NodeID, _ status: RaftStatus) -> String {
