@@ -82,10 +82,12 @@ let sources: [Target] = [
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, yams,
         ]),
-    program("raftd", ["RaftDaemon", "RaftKeyValue", "RaftEtcd"]),
+    program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQL"]),
     program(
         "raftctl",
-        core + ["RaftClient", "RaftKeyValue", "RaftPlatform", "RaftTracingSpans", "CRaftProcess", arguments],
+        core + [
+            "RaftClient", "RaftKeyValue", "RaftSQL", "RaftPlatform", "RaftTracingSpans", "CRaftProcess", arguments,
+        ],
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
 
@@ -166,6 +168,7 @@ let development: [Target] = [
     tests("RaftSimulationTests", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
+    tests("RaftSQLTests", ["RaftSQL", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(
         name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder", "TestHelpers"],
@@ -173,7 +176,10 @@ let development: [Target] = [
     tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
         "IntegrationTests",
-        ["RaftProcesses", "RaftKeyValue", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix", "TestHelpers"],
+        [
+            "RaftProcesses", "RaftKeyValue", "RaftSQL", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix",
+            "TestHelpers",
+        ],
         exclude: ["Faults"]),
     tests("ProofTests", ["RaftProof", "FileStorage", "RaftCrashRecorder"]),
 ]

@@ -16,7 +16,7 @@ struct Raftctl: AsyncParsableCommand {
             BootstrapCommand.self, StatusCommand.self, MetricsCommand.self, PutCommand.self, GetCommand.self,
             DeleteCommand.self, CompareAndSetCommand.self, ListCommand.self, WatchCommand.self,
             TransactionCommand.self, LeaseCommand.self, LockCommand.self, StoreCommand.self, ProposeCommand.self,
-            QueryCommand.self,
+            QueryCommand.self, RunSQLCommand.self,
             MemberCommand.self, TransferLeaderCommand.self, RaiseVersionCommand.self, SnapshotCommand.self,
             CompactCommand.self, BackupCommand.self, RestoreCommand.self, TraceCommand.self,
         ])

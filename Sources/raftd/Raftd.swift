@@ -2,7 +2,7 @@ import RaftDaemon
 import RaftEtcd
 import RaftKeyValue
 
-/// The daemon of this package: a node that keeps keys and values.
+/// The daemon of this package: a node that keeps keys and values, or an SQLite database.
 @main struct Raftd: Daemon {
-    static let modules: [RaftModule] = [.machine("keyvalue") { _ in KeyValueMachine() }, .etcd]
+    static let modules: [RaftModule] = [.machine("keyvalue") { _ in KeyValueMachine() }, .sql, .etcd]
 }

@@ -11,18 +11,25 @@ enum ValueArgument {
     /// Reads standard input to its end.
     /// - Parameter subject: The name of its content in an error.
     static func standardInput(_ subject: String, atMost limit: Int) throws(Failure) -> [UInt8] {
+        try contents(of: STDIN_FILENO, named: "standard input", subject, atMost: limit)
+    }
+
+    /// Reads an open file to its end.
+    static func contents(
+        of descriptor: CInt, named name: String, _ subject: String, atMost limit: Int
+    ) throws(Failure) -> [UInt8] {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while true {
-            let count = chunk.withUnsafeMutableBytes { read(STDIN_FILENO, $0.baseAddress, $0.count) }
+            let count = chunk.withUnsafeMutableBytes { read(descriptor, $0.baseAddress, $0.count) }
             if count == 0 { return bytes }
             if count < 0 {
                 if errno == EINTR { continue }
-                throw Failure(.failed, "standard input cannot be read: \(String(cString: strerror(errno)))")
+                throw Failure(.failed, "\(name) cannot be read: \(String(cString: strerror(errno)))")
             }
             bytes += chunk[..<count]
             guard bytes.count <= limit else {
-                throw Failure(.refused, "\(subject) on standard input is larger than \(limit) bytes")
+                throw Failure(.refused, "\(subject) from \(name) is larger than \(limit) bytes")
             }
         }
     }

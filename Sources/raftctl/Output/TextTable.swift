@@ -6,6 +6,7 @@ struct TextTable {
     private var rows: [[String]] = []
 
     init(_ heads: String...) { self.heads = heads }
+    init(heads: [String]) { self.heads = heads }
 
     /// Adds a row. Escapes line ends, because cells may contain text from any client.
     mutating func add(_ cells: [String]) { rows.append(cells.map(EscapedText.line)) }

@@ -24,7 +24,10 @@
         ///   - path: The file to create. It must not exist.
         /// - Throws: `StorageError`, or the error of `source`. No file is left then.
         public static func export(_ source: SnapshotSource, to path: String) throws {
-            try writeFile(from: source, at: path) { try $0.execute("PRAGMA secure_delete = ON; DROP TABLE _raft") }
+            try writeFile(from: source, at: path) {
+                try $0.execute(
+                    "PRAGMA secure_delete = ON; DROP TABLE _raft; DROP TABLE IF EXISTS \(AcceptedVersions.table)")
+            }
         }
 
         /// Creates a synced database file from a snapshot, with the changes of `edit`.

@@ -1,0 +1,324 @@
+#if SQLite
+    import GRDBSQLite
+    import Glibc
+    import RaftCore
+
+    /// A connection that runs the statements of clients, within the ``StatementRules`` and the ``Limits``.
+    ///
+    /// `@unchecked Sendable`: its owner lends it to one thread at a time.
+    final class SQLConnection: DatabaseConnection, @unchecked Sendable {
+        /// The bounds of one call. Those of commands decide outcomes, so they are not settings.
+        struct Limits {
+            /// The steps of SQLite's bytecode in a command. Time would differ between members.
+            var commandSteps: Int32 = 100_000_000
+            /// The size of a command's results. Client sessions keep them, to answer retries.
+            var commandBytes = 256 << 10
+            var queryBytes = 16 << 20
+            var queryTime = Duration.seconds(30)
+            /// The memory of all connections at which queries are ended.
+            var queryMemory = Int64.max
+            /// The size of a text, a blob or a row.
+            var valueBytes: Int32 = 4 << 20
+        }
+
+        /// The call that is running.
+        private struct Call {
+            var findings = StatementRules.Findings()
+            var steps = 0
+            var resultBytes = 0
+            var statements = 0
+            var deadline: ContinuousClock.Instant?
+        }
+
+        let raw: RawConnection
+        private let rules: StatementRules
+        private let limits: Limits
+        private var cache = StatementCache()
+        /// The virtual tables that were removed from the connection.
+        private var droppedModules: [String] = []
+        private var call = Call()
+        /// Whether a statement of a client runs. All others come from the framework, and are allowed.
+        private var isGuarding = false
+
+        init(_ uri: String, isReadOnly: Bool, limits: Limits) throws {
+            raw = try RawConnection(uri, isReadOnly: isReadOnly)
+            rules = StatementRules(isQuery: isReadOnly)
+            self.limits = limits
+            sqlite3_busy_timeout(handle, 1000)
+            sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 32766)
+            try dropModules()
+            if !isReadOnly { try prepareForCommands() }
+            sqlite3_set_authorizer(
+                handle,
+                { connection, action, first, second, _, _ in
+                    let connection = hooked(connection)
+                    guard connection.isGuarding else { return SQLITE_OK }
+                    let names = (first.map { String(cString: $0) } ?? "", second.map { String(cString: $0) } ?? "")
+                    return connection.rules.authorize(action, names: names, &connection.call.findings)
+                }, pointer)
+        }
+
+        var handle: OpaquePointer { raw.handle }
+        func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
+            try raw.read { _ in try body(self) }
+        }
+        func forgetSchema() { cache = StatementCache() }
+
+        func close() {
+            forgetSchema()
+            raw.close()
+        }
+
+        private var pointer: UnsafeMutableRawPointer { Unmanaged.passUnretained(self).toOpaque() }
+
+        // MARK: Setting up
+
+        private func dropModules() throws {
+            droppedModules = try raw.withStatement("PRAGMA module_list") { rows in
+                var names: [String] = []
+                while try rows.step() { names.append(rows.text(at: 0)) }
+                return names.filter { !StatementRules.virtualTables.contains($0) }
+            }
+            for name in droppedModules { sqlite3_create_module(handle, name, nil, nil) }
+        }
+
+        private func prepareForCommands() throws {
+            // Some statements take one step more once the temporary database is open, so it is always open.
+            try raw.execute("PRAGMA recursive_triggers = OFF; SELECT 1 FROM sqlite_temp_master")
+            try LocalTime.refuse(on: raw)
+            // The authorizer does not see the default of a column, so forbidden functions are also replaced.
+            let functions = try raw.withStatement("PRAGMA function_list") { rows in
+                var functions: [(name: String, arguments: Int32)] = []
+                while try rows.step() { functions.append((rows.text(at: 0), Int32(max(-1, rows.integer(at: 4))))) }
+                return functions.filter { rules.obstacle(toFunction: $0.name) != nil }
+            }
+            for (name, arguments) in functions {
+                let code = sqlite3_create_function_v2(
+                    handle, name, arguments, SQLITE_UTF8, strdup(rules.obstacle(toFunction: name) ?? ""),
+                    { call, _, _ in
+                        sqlite3_result_error(call, sqlite3_user_data(call).assumingMemoryBound(to: CChar.self), -1)
+                        sqlite3_result_error_code(call, SQLITE_AUTH)
+                    }, nil, nil, { free($0) })
+                guard code == SQLITE_OK else { throw SQLiteFailure(lastOf: handle) }
+            }
+            sqlite3_update_hook(
+                handle,
+                { connection, _, _, _, row in
+                    if row == .max { hooked(connection).stop(SQLError(.notAllowed, StatementRules.largestRowID)) }
+                }, pointer)
+        }
+
+        // MARK: Calls
+
+        /// Runs statements in the open transaction. The caller undoes their changes if this throws.
+        /// - Throws: ``SQLError`` if every member gets that error; otherwise `SQLiteFailure` or `StorageError`.
+        func run(_ statements: [SQLStatement]) throws -> [SQLResult] {
+            call = Call(deadline: rules.isQuery ? .now + limits.queryTime : nil)
+            // For a command, the handler runs only when one statement alone is over the limit. Smaller intervals would
+            // also count the statements with which SQLite reads its schema, and members do that at different times.
+            sqlite3_progress_handler(
+                handle, rules.isQuery ? 1000 : limits.commandSteps, { hooked($0).mustStop() ? 1 : 0 }, pointer)
+            let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
+            defer {
+                sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, length)
+                sqlite3_progress_handler(handle, 0, nil, nil)
+            }
+            var results: [SQLResult] = []
+            do {
+                try LocalTime.$isRefused.withValue(true) {
+                    for statement in statements { try run(statement, into: &results) }
+                }
+            } catch var error as SQLError {
+                if call.statements > 1 || statements.count > 1 { error.statement = max(1, call.statements) }
+                throw error
+            }
+            var (violations, highest): (Int32, Int32) = (0, 0)
+            sqlite3_db_status(handle, SQLITE_DBSTATUS_DEFERRED_FKS, &violations, &highest, 0)
+            guard violations == 0 else { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
+            return results
+        }
+
+        /// Runs each statement in the text. A later one may use a table that an earlier one creates.
+        private func run(_ statement: SQLStatement, into results: inout [SQLResult]) throws {
+            var positional = statement.parameters[...]
+            if let prepared = cache[statement.sql] {
+                beginStatement()
+                results.append(try run(prepared, &positional, named: statement.named))
+            } else {
+                try statement.sql.withCString { start in
+                    var rest = start
+                    repeat {
+                        let isFirst = rest == start
+                        beginStatement()
+                        if isFirst { try rules.check(text: statement.sql) }
+                        guard let prepared = try prepare(&rest) else {
+                            call.statements -= 1
+                            break
+                        }
+                        let isReusable = !call.findings.changesSchema && !call.findings.usesPragma
+                        if isFirst, rest.pointee == 0, isReusable { cache[statement.sql] = prepared }
+                        results.append(try run(prepared, &positional, named: statement.named))
+                    } while rest.pointee != 0
+                }
+            }
+            guard positional.isEmpty else {
+                let (given, used) = (statement.parameters.count, statement.parameters.count - positional.count)
+                throw SQLError(.invalid, "there are \(given) values for \(used) positional parameters")
+            }
+        }
+
+        private func beginStatement() {
+            call.statements += 1
+            call.findings = StatementRules.Findings()
+        }
+
+        /// Compiles the first statement of `text`, and moves `text` behind it. Returns nil if there is none.
+        private func prepare(_ text: inout UnsafePointer<CChar>) throws -> PreparedStatement? {
+            var (compiled, tail): (OpaquePointer?, UnsafePointer<CChar>?)
+            isGuarding = true
+            defer { isGuarding = false }
+            guard sqlite3_prepare_v2(handle, text, -1, &compiled, &tail) == SQLITE_OK else { throw lastError() }
+            guard let compiled, let tail else { return nil }
+            text = tail
+            let prepared = PreparedStatement(compiled)
+            let explains = sqlite3_stmt_isexplain(compiled)
+            if explains == 1 || explains == 2 && !rules.isQuery { throw SQLError(.notAllowed, StatementRules.explain) }
+            if rules.isQuery, explains == 0, sqlite3_stmt_readonly(compiled) == 0 || call.findings.changesSchema {
+                throw SQLError(.notReadOnly, "a query must not write: send the statement as a command")
+            }
+            // A cached statement would take some steps before it notices that the schema has changed.
+            if call.findings.changesSchema { forgetSchema() }
+            return prepared
+        }
+
+        private func run(
+            _ prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue]
+        ) throws -> SQLResult {
+            let earlierChanges = sqlite3_total_changes64(handle)
+            var result = try rows(of: prepared, &positional, named: named)
+            if call.findings.changesSchema, !rules.isQuery {
+                try checkSchema()
+            } else if sqlite3_total_changes64(handle) != earlierChanges {
+                result.changes = Int(sqlite3_changes64(handle))
+            }
+            result.lastRowID = sqlite3_last_insert_rowid(handle)
+            return result
+        }
+
+        private func rows(
+            of prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue]
+        ) throws -> SQLResult {
+            isGuarding = true
+            defer {
+                prepared.reset()
+                isGuarding = false
+            }
+            guard try prepared.bind(&positional, named) else { throw lastError() }
+            var result = SQLResult()
+            while true {
+                errno = 0
+                let code = sqlite3_step(prepared.handle)
+                guard code == SQLITE_ROW || code == SQLITE_DONE else { throw lastError() }
+                if let refusal = call.findings.refusal { throw refusal }
+                // The first step may compile the statement again, with other columns.
+                if result.rows.isEmpty {
+                    result.columns = prepared.columns
+                    try count(bytes: result.columns.reduce(16) { $0 + 8 + $1.utf8.count })
+                }
+                guard code == SQLITE_ROW else { break }
+                var row: [SQLValue] = []
+                row.reserveCapacity(result.columns.count)
+                for column in 0..<Int32(result.columns.count) {
+                    guard let (value, bytes) = prepared.value(at: column) else { throw lastError() }
+                    try count(bytes: 8 + bytes)
+                    row.append(value)
+                }
+                result.rows.append(row)
+            }
+            call.steps += prepared.steps
+            if rules.isQuery || call.steps > limits.commandSteps, mustStop(), let refusal = call.findings.refusal {
+                throw refusal
+            }
+            return result
+        }
+
+        /// Refuses the changes of the schema that the authorizer does not see.
+        private func checkSchema() throws {
+            // `CREATE TRIGGER temp.name` looks like an ordinary trigger.
+            guard try raw.run("SELECT count(*) FROM sqlite_temp_master") == 0 else {
+                throw SQLError(.notAllowed, StatementRules.temporary)
+            }
+            guard let table = call.findings.createdTable, call.findings.selects else { return }
+            // From the sixth column with the same name on, `CREATE TABLE … AS SELECT` appends a random number.
+            try raw.withStatement("SELECT 1 FROM sqlite_master WHERE name = ?1 AND sql GLOB '*:[0-9][0-9][0-9]*'") {
+                try $0.bind(table, at: 1)
+                if try $0.step() { throw SQLError(.notAllowed, StatementRules.randomNames) }
+            }
+        }
+
+        // MARK: Limits and errors
+
+        private func count(bytes: Int) throws(SQLError) {
+            call.resultBytes += bytes
+            let limit = rules.isQuery ? limits.queryBytes : limits.commandBytes
+            guard call.resultBytes > limit else { return }
+            let advice = rules.isQuery ? "read in parts, with LIMIT" : "use fewer statements, or read with a query"
+            throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
+        }
+
+        /// Returns whether the call is over a limit. For a command, SQLite asks only when it is.
+        private func mustStop() -> Bool {
+            guard let deadline = call.deadline else {
+                return stop(SQLError(.limit, "the command takes more than \(limits.commandSteps) steps: split it"))
+            }
+            if .now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
+            return limits.queryMemory < .max && sqlite3_memory_used() > limits.queryMemory && stop(Self.noMemory)
+        }
+
+        /// Records why the statement is refused. The first reason counts: what follows it may differ between members.
+        @discardableResult
+        private func stop(_ refusal: SQLError) -> Bool {
+            call.findings.refusal = call.findings.refusal ?? refusal
+            return true
+        }
+
+        private static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
+
+        /// Returns the error for the call of SQLite that has just failed.
+        private func lastError() -> any Error {
+            let systemCode = errno
+            let failure = SQLiteFailure(lastOf: handle)
+            if let refusal = call.findings.refusal { return refusal }
+            switch failure.code & 0xff {
+            case SQLITE_CONSTRAINT: return SQLError(.constraint, failure.description)
+            case SQLITE_AUTH: return SQLError(.notAllowed, failure.description)
+            case SQLITE_TOOBIG: return SQLError(.limit, "a value or a row has more than \(limits.valueBytes) bytes")
+            case SQLITE_NOMEM where rules.isQuery: return Self.noMemory
+            case SQLITE_NOMEM:
+                return StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
+            // The same code means a full disk. These values show that no write has failed.
+            case SQLITE_FULL where [0, ENOENT, EDOM, ERANGE].contains(systemCode):
+                return SQLError(.limit, "a table with AUTOINCREMENT has used its largest row id")
+            default: break
+            }
+            guard failure.isRefusal else { return failure }
+            let reason = rules.reason(behind: failure.description, droppedModules: droppedModules)
+            return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description)
+        }
+
+        /// Runs a command's statements, and returns errors in the form that `ReplicatedDatabase` expects.
+        func execute(_ statements: [SQLStatement]) throws -> [SQLResult] {
+            do {
+                return try run(statements)
+            } catch let error where !(error is SQLiteFailure) {
+                // Clears SQLite's last error, which has been judged here.
+                try raw.run("SELECT 1")
+                throw (error as? SQLError).map { CommandRefused($0) } ?? error
+            }
+        }
+    }
+
+    private func hooked(_ connection: UnsafeMutableRawPointer?) -> SQLConnection {
+        Unmanaged<SQLConnection>.fromOpaque(connection.unsafelyUnwrapped).takeUnretainedValue()
+    }
+#endif

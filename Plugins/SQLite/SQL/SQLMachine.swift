@@ -1,0 +1,184 @@
+#if SQLite
+    import GRDBSQLite
+    public import RaftCore
+
+    /// The state machine `sql`: an SQLite database that runs the statements of clients.
+    ///
+    /// ```swift
+    /// let database = client.machine(SQLMachine.self)
+    /// try await database.execute("INSERT INTO user VALUES (?, ?)", ["Ada", 36])
+    /// let names = try await database.query("SELECT name FROM user WHERE age > ?", [30]).rows
+    /// ```
+    ///
+    /// A statement that could differ between members is made the same, or refused with an ``SQLError``. Only the node
+    /// calls the methods of this class. <doc:/RaftSQL/ReplicatedSQL> is the guide.
+    ///
+    /// `@unchecked Sendable`: reads use only constants. The node makes all other calls one at a time.
+    public final class SQLMachine: StoredStateMachine, @unchecked Sendable {
+        /// The settings of one member. They do not change what a command does.
+        public struct Options: Sendable {
+            /// A version of SQLite with which this member applies commands, although the cluster has not accepted it.
+            ///
+            /// A member that has halted cannot reach the later entry that accepts its version. This lets it go on.
+            public var acceptedVersion: String?
+            /// The time after which a query is refused.
+            public var queryTimeout = Duration.seconds(30)
+            /// The limit of SQLite's memory in bytes, for the whole process; nil for none. Queries get half of it.
+            ///
+            /// A command that needs more halts the state machine, until the node starts with a higher limit.
+            public var maximumMemory: Int?
+
+            // For tests.
+            var limits = SQLConnection.Limits()
+            var ownVersion = AcceptedVersions.own
+
+            public init() {}
+        }
+
+        /// One commit of the database, for several queries that depend on each other. Valid only during its read.
+        public struct Reader {
+            fileprivate let connection: SQLConnection
+
+            /// Runs statements that only read.
+            /// - Throws: ``SQLError``; another error if this member's disk fails.
+            public func query(_ statements: [SQLStatement]) throws -> [SQLResult] { try connection.run(statements) }
+        }
+
+        private let database: ReplicatedDatabase<SQLConnection>
+        private let options: Options
+        private var index = LogIndex.zero
+        /// The accepted versions as the open transaction sees them; nil if they could not be read.
+        private var versions: AcceptedVersions?
+
+        /// Creates the state machine. The node opens or creates the database when it starts.
+        /// - Parameters:
+        ///   - path: The database file, on a local disk. Other files have names that begin with it.
+        ///   - options: The settings of this member.
+        public convenience init(at path: String, options: Options = Options()) {
+            var limits = options.limits
+            limits.queryTime = options.queryTimeout
+            if let bytes = options.maximumMemory { limits.queryMemory = Int64(bytes / 2) }
+            let database = ReplicatedDatabase(at: path) { [limits] uri, isReadOnly in
+                try SQLConnection(uri, isReadOnly: isReadOnly, limits: limits)
+            }
+            self.init(database, options)
+        }
+
+        private init(_ database: ReplicatedDatabase<SQLConnection>, _ options: Options) {
+            self.database = database
+            self.options = options
+        }
+
+        /// The name that a cluster records: `sql`.
+        public static var name: String { "sql" }
+        public static var library: String? { "SQLite \(AcceptedVersions.own)" }
+        /// Always true, for ``nextTimer``.
+        public static var usesTime: Bool { true }
+        public var metrics: [StateMachineMetric] { database.metrics }
+
+        // MARK: Commands
+
+        public func advance(to entry: EntryPosition) { index = entry.index }
+
+        /// The command that records the leader's version of SQLite in a new database. Members may have different ones,
+        /// so the first version must come through the log.
+        public var nextTimer: CommandTimer<SQLCommand>? {
+            versions?.all.isEmpty == true ? CommandTimer(at: .zero, .acceptFirstVersion(options.ownVersion)) : nil
+        }
+
+        /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then.
+        public func apply(_ command: SQLCommand) throws -> [SQLResult] {
+            let known = try versions ?? readVersions()
+            versions = known
+            switch command {
+            case .execute(let batch):
+                if options.acceptedVersion != options.ownVersion { try known.require(options.ownVersion) }
+                return try database.runCommand(at: index, wallClock: .milliseconds(batch.time)) {
+                    try $0.execute(batch.statements)
+                }
+            case .acceptFirstVersion where !known.all.isEmpty: return []
+            case .acceptVersion(let version), .acceptFirstVersion(let version):
+                let accepted = try database.runCommand(at: index, wallClock: nil) { connection in
+                    var accepted = known
+                    connection.forgetSchema()
+                    do { try accepted.add(version, in: connection.raw) } catch let error as SQLError {
+                        throw CommandRefused(error)
+                    }
+                    return accepted
+                }
+                versions = accepted
+                return [SQLResult(columns: ["accepted"], rows: accepted.all.map { [.text($0)] })]
+            }
+        }
+
+        public func commit(_ changes: [StateRecord]) throws { try database.commit(changes) }
+
+        public func rollback() {
+            database.rollback()
+            versions = try? readVersions()
+        }
+
+        private func readVersions() throws -> AcceptedVersions {
+            try database.inspect { try AcceptedVersions(in: $0.raw) }
+        }
+
+        // MARK: Queries
+
+        public func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {
+            try database.read { try body(Reader(connection: $0)) }
+        }
+
+        /// - Throws: `CommandRefused` with an ``SQLError``.
+        public func answer(_ statements: [SQLStatement]) throws -> [SQLResult] {
+            do { return try withReader { try $0.query(statements) } } catch let error as SQLError {
+                throw CommandRefused(error)
+            }
+        }
+
+        // MARK: Files
+
+        public func open() throws -> [StateRecord] {
+            if let bytes = options.maximumMemory { sqlite3_hard_heap_limit64(Int64(bytes)) }
+            let records = try database.open()
+            versions = try? readVersions()
+            return records
+        }
+
+        public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+            defer { versions = try? readVersions() }
+            try database.install(source, records: records)
+        }
+
+        public func sync() throws { try database.sync() }
+        public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
+        public func makeTemporary() -> SQLMachine { SQLMachine(database.makeTemporary(), options) }
+        public func close() { database.close() }
+
+        // MARK: Codecs
+
+        public static func encodeCommand(_ command: SQLCommand, into bytes: inout [UInt8]) {
+            SQLWriter.append(to: &bytes) { $0.write(command) }
+        }
+        public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> SQLCommand {
+            try SQLReader.read(bytes) { try $0.command() }
+        }
+        public static func encodeOutput(_ output: [SQLResult], into bytes: inout [UInt8]) {
+            SQLWriter.append(to: &bytes) { $0.write(output) }
+        }
+        public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> [SQLResult] {
+            try SQLReader.read(bytes) { try $0.results() }
+        }
+        public static func encodeQuery(_ query: [SQLStatement], into bytes: inout [UInt8]) {
+            SQLWriter.append(to: &bytes) { $0.write(query) }
+        }
+        public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> [SQLStatement] {
+            try SQLReader.read(bytes) { try $0.statements() }
+        }
+        public static func encodeAnswer(_ answer: [SQLResult], into bytes: inout [UInt8]) {
+            encodeOutput(answer, into: &bytes)
+        }
+        public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> [SQLResult] {
+            try decodeOutput(bytes)
+        }
+    }
+#endif

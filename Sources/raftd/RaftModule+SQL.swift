@@ -1,0 +1,43 @@
+import RaftCore
+import RaftDaemon
+
+#if SQLite
+    import RaftSQL
+#else
+    import RaftKeyValue
+#endif
+
+extension RaftModule {
+    /// The state machine `sql`. It needs the trait `SQLite`; without it, a node that chooses it does not start.
+    static var sql: RaftModule {
+        let settings = [
+            ConfigurationKey(
+                "acceptVersion", .text, default: "none",
+                summary: "A version of SQLite with which this node applies commands, although it is not accepted yet"),
+            ConfigurationKey(
+                "queryTimeout", .duration(in: .milliseconds(1) ... .seconds(3600)), default: "30s",
+                summary: "The time after which a query is ended"),
+            ConfigurationKey(
+                "maximumMemory", .bytes(in: (64 << 20)...(1 << 40)), default: "1GiB",
+                summary: "The memory that SQLite may use for all statements together"),
+        ]
+        #if SQLite
+            return .machine("sql", settings: settings) { context in
+                guard let directory = try? context.dataDirectory() else {
+                    throw ConfigurationProblem(
+                        "node.data", "is not given, but the state machine sql keeps its database there: set it")
+                }
+                var options = SQLMachine.Options()
+                options.acceptedVersion = try context.text("acceptVersion")
+                options.queryTimeout = try context.duration("queryTimeout")
+                options.maximumMemory = try context.bytes("maximumMemory")
+                return SQLMachine(at: directory + "/state.sqlite", options: options)
+            }
+        #else
+            return .machine("sql", settings: settings) { _ -> KeyValueMachine in
+                throw ConfigurationProblem(
+                    "machine.module", "is sql, which this raftd lacks: build it with --traits default,SQLite")
+            }
+        #endif
+    }
+}
