@@ -169,6 +169,7 @@ let development: [Target] = [
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftSQLTests", ["RaftSQL", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftSQLiteTests", ["RaftSQLite", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(
         name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder", "TestHelpers"],
