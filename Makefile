@@ -23,7 +23,7 @@ TESTS ?= ^IntegrationTests '^Raft(Testing|Simulation)Tests' '^Raft(Client|Daemon
 # The programs that tests start, beside raftd and raftctl.
 TEST_PROGRAMS := CounterDaemon FragileDaemon HTTPService StockDaemon
 # The traits that take long to build, separated by commas. `make test-plugins` runs the files of tests that depend on one.
-HEAVY_TRAITS := TLS,Etcd
+HEAVY_TRAITS := TLS,Etcd,SQLite
 comma := ,
 PLUGIN_TESTS := '\#if ($(subst $(comma),|,$(HEAVY_TRAITS)))\b'
 # `make prove` also runs the files of tests that have more cases then, or that need the switches.

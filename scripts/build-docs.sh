@@ -13,7 +13,7 @@ trap 'rm -rf "$work"' EXIT
 
 # The compiler describes the public symbols of each module. No tests, examples and tools are needed for that.
 mkdir -p "$graphs"
-SWIFT_RAFT_ONLY= swift build --scratch-path .build/docs -Xswiftc -emit-symbol-graph \
+SWIFT_RAFT_ONLY= swift build --traits default,SQLite --scratch-path .build/docs -Xswiftc -emit-symbol-graph \
     -Xswiftc -emit-symbol-graph-dir -Xswiftc "$graphs" -Xswiftc -emit-extension-block-symbols
 
 # Each module that has a Documentation.docc, with that folder. A module comes after those that it can link to.

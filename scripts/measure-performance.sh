@@ -39,7 +39,7 @@ binaries=${BINARIES:-.build/static/release}
 if [ -z "${BINARIES:-}" ]; then
     scripts/install-dependencies.sh >&2
     for product in raftd raft-bench; do
-        swift build -c release --static-swift-stdlib --traits default,TLS,Etcd --scratch-path .build/static \
+        swift build -c release --static-swift-stdlib --traits default,TLS,Etcd,SQLite --scratch-path .build/static \
             --product $product >&2
     done
 fi
