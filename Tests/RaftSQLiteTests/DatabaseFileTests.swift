@@ -1,188 +1,196 @@
 #if SQLite
-import Foundation
-import RaftSQL
-import RaftSQLite
-import Synchronization
-import TestHelpers
-import Testing
+    import Foundation
+    import RaftSQL
+    import RaftSQLite
+    import Synchronization
+    import TestHelpers
+    import Testing
 
-@Suite("The files of a replicated SQLite database", .timeLimit(.minutes(2)))
-struct DatabaseFileTests {
-    private static let fill: Scripts.Command = "INSERT INTO item (value) VALUES (randomblob(20000))"
-    private static let endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT count(*) FROM n"
+    @Suite("The files of a replicated SQLite database", .timeLimit(.minutes(2)))
+    struct DatabaseFileTests {
+        private static let fill: Scripts.Command = "INSERT INTO item (value) VALUES (randomblob(20000))"
+        private static let endless =
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT count(*) FROM n"
 
-    // MARK: Opening
+        // MARK: Opening
 
-    @Test("A second node cannot open the database, also through a link")
-    func lock() throws {
-        let first = try OpenStore()
-        try FileManager.default.createSymbolicLink(atPath: first.path + "2", withDestinationPath: first.path)
-        for path in [first.path, first.path + "2"] {
-            #expect(#expect(throws: StorageError.self) { try SQLiteStore(Scripts(), at: path).open() }?.code == .locked)
-        }
-        first.store.close()
-        #expect(try SQLiteStore(Scripts(), at: first.path).open().isEmpty)
-    }
-
-    @Test("A database that was not replicated, and a file that is no database, are refused and stay unchanged (C15)")
-    func foreign() throws {
-        let directory = try TemporaryDirectory()
-        try DatabaseQueue(path: directory.path + "/own").write { try $0.execute(sql: "CREATE TABLE t (a)") }
-        try Data(repeating: 65, count: 5000).write(to: URL(filePath: directory.path + "/text"))
-        for (name, code) in [("own", StorageError.Code.foreign), ("text", .damaged)] {
-            let path = "\(directory.path)/\(name)"
-            let before = FileManager.default.contents(atPath: path)
-            #expect(#expect(throws: StorageError.self) { try SQLiteStore(Scripts(), at: path).open() }?.code == code)
-            #expect(FileManager.default.contents(atPath: path) == before)
-        }
-    }
-
-    @Test("A path may have new folders and the special characters of a URI")
-    func unusualPath() throws {
-        let directory = try TemporaryDirectory()
-        let store = SQLiteStore(Scripts(), at: directory.path + "/a/b c/d?e#f%41")
-        _ = try store.open()
-        #expect(try store.answer("SELECT count(*) FROM _raft") == ["0"])
-        store.close()
-        let files = try FileManager.default.contentsOfDirectory(atPath: directory.path + "/a/b c")
-        #expect(files.sorted() == ["d?e#f%41", "d?e#f%41-lock"])
-    }
-
-    // MARK: Snapshots and digests
-
-    @Test("An export is a plain database with the commit that its view has pinned, and needs no other file (S11)")
-    func export() throws {
-        let one = try OpenStore()
-        for _ in 1...300 { try one.commit(Self.fill) }
-        let view = try #require(try one.store.snapshot())
-        try one.commit("DELETE FROM item")
-        let before = one.directory.contents
-        let snapshot = try bytes(view.write)
-        try SQLiteSnapshot.export(source(of: snapshot), to: one.path + ".sqlite")
-        let checks = "PRAGMA integrity_check; SELECT count(*) FROM item; SELECT * FROM sqlite_schema WHERE name = '_raft'"
-        #expect(try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(checks) } == ["ok", "300"])
-        #expect(one.directory.contents == (before + ["state.sqlite"]).sorted())
-        #expect(throws: StorageError.self) { try SQLiteSnapshot.export(source(of: snapshot), to: one.path) }
-    }
-
-    @Test("A snapshot with a wrong header or page number is refused, and leaves no file", arguments: 0..<20)
-    func damagedSnapshot(offset: Int) throws {
-        let one = try OpenStore()
-        try one.commit("INSERT INTO item (name) VALUES ('a')")
-        var snapshot = try one.snapshot()
-        snapshot[offset] ^= 0x80
-        let before = one.directory.contents
-        #expect(throws: StorageError.self) { try one.store.install(source(of: snapshot), records: []) }
-        #expect(try one.store.answer("SELECT name FROM item") == ["a"] && one.directory.contents == before)
-    }
-
-    @Test("A read and a view that outlive an install see the old state, and do not harm the new one (C13)")
-    func installUnderReaders() throws {
-        let (one, other) = (try OpenStore(), try OpenStore())
-        try one.commit("INSERT INTO item (name) VALUES ('old')")
-        try other.commit("INSERT INTO item (name) VALUES ('new')")
-        let digest = try one.digest()
-        var view = try one.store.snapshot()
-        try one.store.withReader { db in
-            try one.store.install(source(of: other.snapshot()), records: [])
-            try one.commit("INSERT INTO item (name) VALUES ('later')")
-            #expect(try db.texts("SELECT name FROM item") == ["old"])
-        }
-        #expect(try bytes { try view?.writeForDigest(to: $0) } == digest)
-        view = nil
-        #expect(try DatabaseQueue(path: one.path).read { try $0.texts("SELECT count(*) FROM item") } == ["2"])
-    }
-
-    @Test("The digest depends on every stored value, and not on pages or records")
-    func digest() throws {
-        let schema: Scripts.Command = """
-            CREATE TABLE "a ""b" (k TEXT COLLATE swiftCompare PRIMARY KEY, v, u AS (swiftUppercaseString(k))) WITHOUT ROWID;
-            CREATE INDEX values_first ON "a ""b" (v);
-            CREATE VIRTUAL TABLE search USING fts5(text);
-            INSERT INTO search VALUES ('one two');
-            INSERT INTO item (name, value) VALUES ('a', 1)
-            """
-        let (one, other) = (try OpenStore(), try OpenStore())
-        try one.commit(schema)
-        try one.commit(#"INSERT INTO "a ""b" VALUES ('x', 2), ('y', 1)"#)
-        try other.apply("CREATE TABLE gap AS SELECT zeroblob(90000)")
-        try other.apply(schema)
-        try other.apply(#"DROP TABLE gap; INSERT INTO "a ""b" VALUES ('y', 1), ('x', 2)"#)
-        try other.store.commit([StateRecord(key: 0, value: [1])])
-        #expect(try one.digest() == other.digest() && one.snapshot() != other.snapshot())
-        var digests: Set = [try one.digest()]
-        let changes: [Scripts.Command] = [
-            "UPDATE item SET value = 1.0", "UPDATE item SET value = '1'", "UPDATE item SET value = x'31'",
-            "UPDATE item SET value = NULL", "UPDATE sqlite_sequence SET seq = 9", #"UPDATE "a ""b" SET v = 3"#,
-            "INSERT INTO part VALUES (1)", "UPDATE part SET rowid = 5", "UPDATE search SET text = 'three'",
-            "DROP INDEX values_first",
-        ]
-        for change in changes {
-            try one.commit(change)
-            #expect(digests.insert(try one.digest()).inserted, "\(change.sql)")
-        }
-    }
-
-    // MARK: The write-ahead log
-
-    /// Writes about 8 MB, and returns the largest size of the write-ahead log.
-    private func write(to one: OpenStore) throws -> Int {
-        var largest = 0
-        for _ in 1...250 {
-            try one.commit(Self.fill)
-            largest = max(largest, one.metric("sqlite_wal_bytes"))
-        }
-        return largest
-    }
-
-    @Test("The write-ahead log stays bounded, also while reads overlap or never end", arguments: [nil, "SELECT 1", endless])
-    func boundedLog(query: String?) throws {
-        let one = try OpenStore(writeAheadLimit: 1 << 20)
-        try one.commit(Self.fill)
-        let store = one.store
-        let isDone = Atomic(false)
-        let (readers, started) = (DispatchGroup(), DispatchSemaphore(value: 0))
-        for _ in 1...2 where query != nil {
-            readers.enter()
-            Thread.detachNewThread {
-                started.signal()
-                while !isDone.load(ordering: .relaxed) { _ = try? store.answer(query ?? "") }
-                readers.leave()
+        @Test("A second node cannot open the database, also through a link")
+        func lock() throws {
+            let first = try OpenStore()
+            try FileManager.default.createSymbolicLink(atPath: first.path + "2", withDestinationPath: first.path)
+            for path in [first.path, first.path + "2"] {
+                #expect(
+                    #expect(throws: StorageError.self) { try SQLiteStore(Scripts(), at: path).open() }?.code == .locked)
             }
-            started.wait()
+            first.store.close()
+            #expect(try SQLiteStore(Scripts(), at: first.path).open().isEmpty)
         }
-        defer {
-            isDone.store(true, ordering: .relaxed)
-            repeat { store.close() } while readers.wait(timeout: .now() + .milliseconds(10)) == .timedOut
-        }
-        for _ in 1...250 {
-            // A reader whose thread gets no processor may hold the log for a moment.
-            do { try one.commit(Self.fill) } catch let error as StorageError where error.code == .locked {}
-            try #require(one.metric("sqlite_wal_bytes") < 2_200_000)
-        }
-        #expect(one.metric("sqlite_database_bytes") > 3_000_000)
-    }
 
-    @Test("A read that does not return stops writes at twice the limit, until it returns")
-    func stuckReader() throws {
-        let one = try OpenStore(writeAheadLimit: 1 << 20)
-        try one.commit(Self.fill)
-        try one.store.withReader { _ in
-            #expect(#expect(throws: StorageError.self) { try write(to: one) }?.code == .locked)
+        @Test(
+            "A database that was not replicated, and a file that is no database, are refused and stay unchanged (C15)")
+        func foreign() throws {
+            let directory = try TemporaryDirectory()
+            try DatabaseQueue(path: directory.path + "/own").write { try $0.execute(sql: "CREATE TABLE t (a)") }
+            try Data(repeating: 65, count: 5000).write(to: URL(filePath: directory.path + "/text"))
+            for (name, code) in [("own", StorageError.Code.foreign), ("text", .damaged)] {
+                let path = "\(directory.path)/\(name)"
+                let before = FileManager.default.contents(atPath: path)
+                #expect(
+                    #expect(throws: StorageError.self) { try SQLiteStore(Scripts(), at: path).open() }?.code == code)
+                #expect(FileManager.default.contents(atPath: path) == before)
+            }
         }
-        #expect(try write(to: one) < 2_200_000)
-    }
 
-    @Test("A snapshot never stops writes, and the log is used again afterwards (S11)")
-    func logUnderView() throws {
-        let one = try OpenStore(writeAheadLimit: 1 << 20)
-        try one.commit(Self.fill)
-        let digest = try one.digest()
-        var view = try one.store.snapshot()
-        let size = try write(to: one)
-        #expect(try size > 5_000_000 && bytes { try view?.writeForDigest(to: $0) } == digest)
-        view = nil
-        #expect(try write(to: one) < size + 2_200_000)
+        @Test("A path may have new folders and the special characters of a URI")
+        func unusualPath() throws {
+            let directory = try TemporaryDirectory()
+            let store = SQLiteStore(Scripts(), at: directory.path + "/a/b c/d?e#f%41")
+            _ = try store.open()
+            #expect(try store.answer("SELECT count(*) FROM _raft") == ["0"])
+            store.close()
+            let files = try FileManager.default.contentsOfDirectory(atPath: directory.path + "/a/b c")
+            #expect(files.sorted() == ["d?e#f%41", "d?e#f%41-lock"])
+        }
+
+        // MARK: Snapshots and digests
+
+        @Test("An export is a plain database with the commit that its view has pinned, and needs no other file (S11)")
+        func export() throws {
+            let one = try OpenStore()
+            for _ in 1...300 { try one.commit(Self.fill) }
+            let view = try #require(try one.store.snapshot())
+            try one.commit("DELETE FROM item")
+            let before = one.directory.contents
+            let snapshot = try bytes(view.write)
+            try SQLiteSnapshot.export(source(of: snapshot), to: one.path + ".sqlite")
+            let checks =
+                "PRAGMA integrity_check; SELECT count(*) FROM item; SELECT * FROM sqlite_schema WHERE name = '_raft'"
+            #expect(try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(checks) } == ["ok", "300"])
+            #expect(one.directory.contents == (before + ["state.sqlite"]).sorted())
+            #expect(throws: StorageError.self) { try SQLiteSnapshot.export(source(of: snapshot), to: one.path) }
+        }
+
+        @Test("A snapshot with a wrong header or page number is refused, and leaves no file", arguments: 0..<20)
+        func damagedSnapshot(offset: Int) throws {
+            let one = try OpenStore()
+            try one.commit("INSERT INTO item (name) VALUES ('a')")
+            var snapshot = try one.snapshot()
+            snapshot[offset] ^= 0x80
+            let before = one.directory.contents
+            #expect(throws: StorageError.self) { try one.store.install(source(of: snapshot), records: []) }
+            #expect(try one.store.answer("SELECT name FROM item") == ["a"] && one.directory.contents == before)
+        }
+
+        @Test("A read and a view that outlive an install see the old state, and do not harm the new one (C13)")
+        func installUnderReaders() throws {
+            let (one, other) = (try OpenStore(), try OpenStore())
+            try one.commit("INSERT INTO item (name) VALUES ('old')")
+            try other.commit("INSERT INTO item (name) VALUES ('new')")
+            let digest = try one.digest()
+            var view = try one.store.snapshot()
+            try one.store.withReader { db in
+                try one.store.install(source(of: other.snapshot()), records: [])
+                try one.commit("INSERT INTO item (name) VALUES ('later')")
+                #expect(try db.texts("SELECT name FROM item") == ["old"])
+            }
+            #expect(try bytes { try view?.writeForDigest(to: $0) } == digest)
+            view = nil
+            #expect(try DatabaseQueue(path: one.path).read { try $0.texts("SELECT count(*) FROM item") } == ["2"])
+        }
+
+        @Test("The digest depends on every stored value, and not on pages or records")
+        func digest() throws {
+            let schema: Scripts.Command = """
+                CREATE TABLE "a ""b" (k TEXT COLLATE swiftCompare PRIMARY KEY, v, u AS (swiftUppercaseString(k)))
+                    WITHOUT ROWID;
+                CREATE INDEX values_first ON "a ""b" (v);
+                CREATE VIRTUAL TABLE search USING fts5(text);
+                INSERT INTO search VALUES ('one two');
+                INSERT INTO item (name, value) VALUES ('a', 1)
+                """
+            let (one, other) = (try OpenStore(), try OpenStore())
+            try one.commit(schema)
+            try one.commit(#"INSERT INTO "a ""b" VALUES ('x', 2), ('y', 1)"#)
+            try other.apply("CREATE TABLE gap AS SELECT zeroblob(90000)")
+            try other.apply(schema)
+            try other.apply(#"DROP TABLE gap; INSERT INTO "a ""b" VALUES ('y', 1), ('x', 2)"#)
+            try other.store.commit([StateRecord(key: 0, value: [1])])
+            #expect(try one.digest() == other.digest() && one.snapshot() != other.snapshot())
+            var digests: Set = [try one.digest()]
+            let changes: [Scripts.Command] = [
+                "UPDATE item SET value = 1.0", "UPDATE item SET value = '1'", "UPDATE item SET value = x'31'",
+                "UPDATE item SET value = NULL", "UPDATE sqlite_sequence SET seq = 9", #"UPDATE "a ""b" SET v = 3"#,
+                "INSERT INTO part VALUES (1)", "UPDATE part SET rowid = 5", "UPDATE search SET text = 'three'",
+                "DROP INDEX values_first",
+            ]
+            for change in changes {
+                try one.commit(change)
+                #expect(digests.insert(try one.digest()).inserted, "\(change.sql)")
+            }
+        }
+
+        // MARK: The write-ahead log
+
+        /// Writes about 8 MB, and returns the largest size of the write-ahead log.
+        private func write(to one: OpenStore) throws -> Int {
+            var largest = 0
+            for _ in 1...250 {
+                try one.commit(Self.fill)
+                largest = max(largest, one.metric("sqlite_wal_bytes"))
+            }
+            return largest
+        }
+
+        @Test(
+            "The write-ahead log stays bounded, also while reads overlap or never end",
+            arguments: [nil, "SELECT 1", endless])
+        func boundedLog(query: String?) throws {
+            let one = try OpenStore(writeAheadLimit: 1 << 20)
+            try one.commit(Self.fill)
+            let store = one.store
+            let isDone = Atomic(false)
+            let (readers, started) = (DispatchGroup(), DispatchSemaphore(value: 0))
+            for _ in 1...2 where query != nil {
+                readers.enter()
+                Thread.detachNewThread {
+                    started.signal()
+                    while !isDone.load(ordering: .relaxed) { _ = try? store.answer(query ?? "") }
+                    readers.leave()
+                }
+                started.wait()
+            }
+            defer {
+                isDone.store(true, ordering: .relaxed)
+                repeat { store.close() } while readers.wait(timeout: .now() + .milliseconds(10)) == .timedOut
+            }
+            for _ in 1...250 {
+                // A reader whose thread gets no processor may hold the log for a moment.
+                do { try one.commit(Self.fill) } catch let error as StorageError where error.code == .locked {}
+                try #require(one.metric("sqlite_wal_bytes") < 2_200_000)
+            }
+            #expect(one.metric("sqlite_database_bytes") > 3_000_000)
+        }
+
+        @Test("A read that does not return stops writes at twice the limit, until it returns")
+        func stuckReader() throws {
+            let one = try OpenStore(writeAheadLimit: 1 << 20)
+            try one.commit(Self.fill)
+            try one.store.withReader { _ in
+                #expect(#expect(throws: StorageError.self) { try write(to: one) }?.code == .locked)
+            }
+            #expect(try write(to: one) < 2_200_000)
+        }
+
+        @Test("A snapshot never stops writes, and the log is used again afterwards (S11)")
+        func logUnderView() throws {
+            let one = try OpenStore(writeAheadLimit: 1 << 20)
+            try one.commit(Self.fill)
+            let digest = try one.digest()
+            var view = try one.store.snapshot()
+            let size = try write(to: one)
+            #expect(try size > 5_000_000 && bytes { try view?.writeForDigest(to: $0) } == digest)
+            view = nil
+            #expect(try write(to: one) < size + 2_200_000)
+        }
     }
-}
 #endif

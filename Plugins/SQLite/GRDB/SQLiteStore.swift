@@ -99,6 +99,8 @@
         public func rollback() {
             database.rollback()
             (entry, migratedVersion, failure) = (nil, nil, nil)
+            // An install on a full disk may not have been able to read it.
+            if nextTimer == nil { loadTimer() }
         }
 
         private func readTimer() throws -> CommandTimer<Command>? {

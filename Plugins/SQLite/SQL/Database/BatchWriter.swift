@@ -24,11 +24,18 @@
         private var wasCommitDenied = false
         private var wasRolledBack = false
 
-        /// Sets up a connection that stays open until `close`, and creates the table of records.
-        init(_ handle: OpaquePointer, at path: String) throws {
+        /// Takes over the hooks of a connection, until `close`.
+        init(_ handle: OpaquePointer, at path: String) {
             connection = RawConnection(borrowing: handle)
             self.path = path
-            sqlite3_busy_timeout(handle, 50)
+            installHooks()
+        }
+
+        /// Sets up the connection, and creates the table of records.
+        func setUp() throws {
+            mayCommit = true
+            defer { mayCommit = false }
+            sqlite3_busy_timeout(connection.handle, 50)
             let hasTable = try RecordTable.exists(in: connection, at: path)
             let mode = try connection.withStatement("PRAGMA journal_mode = WAL") { statement in
                 let mode = try statement.step() ? statement.text(at: 0) : ""
@@ -46,10 +53,9 @@
                 PRAGMA journal_size_limit = 33554432
                 """)
             if !hasTable { try RecordTable.create(in: connection) }
-            try CommandInputs.replaceFunctions(of: handle)
+            try CommandInputs.replaceFunctions(of: connection.handle)
             // The first read creates the files that read-only connections need.
             try connection.run("PRAGMA schema_version")
-            installHooks()
         }
 
         /// Sets the hooks. The one for the write-ahead log also turns SQLite's automatic checkpoints off.

@@ -57,7 +57,7 @@
         func acceptPart() throws { try move("-part", to: "-new") }
 
         /// Puts the new database in the place of the old one. Connections that are open keep the old files.
-        func switchToNew() throws {
+        private func switchToNew() throws {
             // SQLite would apply the old write-ahead log to the new database, so the order matters also at a power cut.
             try syncFolder()
             try remove("-wal", "-shm", "-journal")

@@ -39,6 +39,8 @@
         private var isTemporary = false
         private var files: DatabaseFiles?
         private var writing: Writing?
+        /// Whether an installed database could not be opened, because the disk was full.
+        private var isWaitingForRoom = false
 
         /// Creates the object, without touching any file.
         /// - Parameters:
@@ -67,8 +69,7 @@
             self.files = files
             do {
                 if isTemporary { try files.removeDatabase() }
-                try files.prepare()
-                try readers.replaceFiles { try startWriting(files) }
+                try openFiles(files)
                 return try use { try $0.writer.records() }
             } catch {
                 close()
@@ -76,24 +77,32 @@
             }
         }
 
-        /// Opens the writing connection, and returns the path for readers.
-        private func startWriting(_ files: DatabaseFiles) throws -> String {
+        /// Completes an install if there is one, and opens the writing connection.
+        private func openFiles(_ files: DatabaseFiles) throws {
+            try readers.replaceFiles {
+                try files.prepare()
+                try startWriting(files)
+                return files.path
+            }
+        }
+
+        private func startWriting(_ files: DatabaseFiles) throws {
             try withStorageErrors(at: path) {
                 let connection = try connect(
                     DatabaseFiles.uri(of: files.path) + "?vfs=\(CommandInputs.fileSystem)", false)
-                var writer: BatchWriter?
+                let writer = BatchWriter(connection.handle, at: path)
                 do {
-                    let opened = try BatchWriter(connection.handle, at: path)
-                    writer = opened
+                    try writer.setUp()
                     try files.syncFolder()
                     let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
-                    writing = Writing(connection: connection, writer: opened, checkpointer: checkpointer)
+                    writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer)
                 } catch {
-                    writer?.close()
+                    writer.close()
                     connection.close()
-                    throw error
+                    guard let failure = error as? SQLiteFailure, failure.lacksFile else { throw error }
+                    // SQLite tries to read a file that it could not create, and reports only the second error.
+                    throw StorageError(.full, "\(path): SQLite cannot create its files beside it; free some space")
                 }
-                return files.path
             }
         }
 
@@ -117,6 +126,7 @@
         }
 
         private func use<Value>(_ body: (Writing) throws -> Value) throws -> Value {
+            if isWaitingForRoom, let files { try finishInstall(files) }
             guard let writing else { throw StorageError.closed }
             return try withStorageErrors(at: path) { try body(writing) }
         }
@@ -207,8 +217,8 @@
 
         /// Replaces the database with that of a snapshot. Reads and views that have begun finish on the old files.
         ///
-        /// If the files cannot be switched after the new one is complete, all calls throw until an install or a start
-        /// succeeds.
+        /// The install counts once the new file is complete. If the disk is then too full to open it, later calls try
+        /// that again. After any other error at that point all calls throw, and the next start finds the new state.
         public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
             guard let files else { throw StorageError.closed }
             try files.remove("-part")
@@ -221,9 +231,16 @@
             let old = writing.take()
             defer { old?.close() }
             old?.checkpointer.wait()
-            try readers.replaceFiles {
-                try files.switchToNew()
-                return try startWriting(files)
+            do { try finishInstall(files) } catch { if !isWaitingForRoom { throw error } }
+        }
+
+        private func finishInstall(_ files: DatabaseFiles) throws {
+            do {
+                try openFiles(files)
+                isWaitingForRoom = false
+            } catch {
+                isWaitingForRoom = (error as? StorageError)?.code == .full
+                throw error
             }
         }
 

@@ -39,6 +39,9 @@
                 code & 0xff)
         }
 
+        /// Whether SQLite has not found a file.
+        var lacksFile: Bool { code & 0xff == SQLITE_CANTOPEN && systemCode == ENOENT }
+
         /// Returns the error for the node.
         func storageError(at path: String) -> StorageError {
             let cause = systemCode == 0 ? "" : " (\(String(cString: strerror(systemCode))))"
