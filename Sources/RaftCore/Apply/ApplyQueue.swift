@@ -45,7 +45,7 @@ final class ApplyQueue {
         let (environment, mailbox) = (host.environment, host.mailbox)
         self.mailbox = mailbox
         gate = ReadGate(environment: environment)
-        streams = StreamHub(for: Machine.self, on: host)
+        streams = StreamHub(for: Machine.self, isStored: store != nil, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
         readers = store.map { _ in ReaderPool(in: environment, limit: engine.options.inboxCalls) }
         storedAtStart = store?.committed.last.index ?? .zero

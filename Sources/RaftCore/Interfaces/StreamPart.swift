@@ -47,7 +47,7 @@ public struct StreamWait: Hashable, Sendable {
 /// A cursor does not move while its stream waits. With this knowledge a state machine can move it past the commands
 /// that did not concern the stream, even if it has dropped their history.
 public enum StreamWakeUp: Hashable, Sendable {
-    /// The node promises nothing: the stream has just begun on it, or did not wait.
+    /// The node promises nothing: the stream has just begun on it, did not wait, or reads a state on disk.
     case unknown
     /// A command concerned the stream, or a snapshot has replaced the state. No command concerned it up to this
     /// ``StateMachine/streamPosition``.

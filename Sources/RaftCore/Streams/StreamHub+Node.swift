@@ -6,7 +6,7 @@ extension StreamHub {
     private static var longestTurn: UInt64 { 500_000 }
 
     /// Creates the hub of a node. Each turn is a read, which waits behind the entries that are committed by then.
-    convenience init<Machine: StateMachine>(for machine: Machine.Type, on host: NodeHost) {
+    convenience init<Machine: StateMachine>(for machine: Machine.Type, isStored: Bool, on host: NodeHost) {
         self.init { [mailbox = host.mailbox, environment = host.environment] hub in
             let turn = CallbackRead<Machine>(
                 .anyAge, mayAskLeader: true,
@@ -14,7 +14,7 @@ extension StreamHub {
                     switch result {
                     case .success(let machine):
                         let end = environment.now() + Self.longestTurn
-                        hub.serve(machine) { environment.now() < end }
+                        hub.serve(machine, isStored: isStored) { environment.now() < end }
                     case .failure(let error): hub.endAll(error)
                     }
                 })

@@ -94,15 +94,20 @@ package final class StreamHub: Sendable {
     }
 
     /// Asks `machine` for a part of each stream that is due, and requests another turn if some are left.
-    /// - Parameter hasTime: Called after each part. Commands wait while this function runs.
-    package func serve<Machine: StateMachine>(_ machine: Machine, while hasTime: () -> Bool = { true }) {
+    /// - Parameters:
+    ///   - isStored: Whether the state is on disk. A commit is then visible before this hub learns of it, so the hub
+    ///     cannot promise that nothing has concerned a stream.
+    ///   - hasTime: Called after each part. Commands wait while this function runs, unless the state is on disk.
+    package func serve<Machine: StateMachine>(
+        _ machine: Machine, isStored: Bool = false, while hasTime: () -> Bool = { true }
+    ) {
         position.store(machine.streamPosition, ordering: .relaxed)
         for _ in 0..<Self.partsInTurn {
             let (due, replacements) = state.withLock { ($0.table.takeDue(), $0.replacements) }
             guard let (id, reader, wakeUp) = due else { break }
             // Safe: a hub has only streams of its own state machine. A checked cast would look up the type at run time.
             let stream = unsafeDowncast(reader as AnyObject, to: NodeStream<Machine>.self)
-            stream.ask(machine, after: wakeUp) { wait in
+            stream.ask(machine, after: isStored ? .unknown : wakeUp) { wait in
                 change { state in
                     guard let wait else { return state.table.putBack(id, wakeUp) }
                     state.table.finish(id, waitingFor: wait)

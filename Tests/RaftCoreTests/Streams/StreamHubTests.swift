@@ -162,6 +162,16 @@ struct StreamHubTests {
         #expect(idle.take() == ["changed(after: 2)"] && woken.take() == ["changed(after: 1)"])
     }
 
+    @Test("A state on disk gets no promise, because it may show a commit of which the hub has not heard yet (C13)")
+    func stored() {
+        let (idle, woken) = (node.waiting(for: 1), node.waiting(for: 2))
+        node.apply(2)
+        idle.stream.requestProgress()
+        for reader in [idle, woken] { reader.want() }
+        node.hub.serve(Keys(), isStored: true)
+        #expect(idle.take() == ["unknown"] && woken.take() == ["unknown"])
+    }
+
     @Test("Without room the state machine is not asked, and the wake-up is kept")
     func noRoom() {
         let hasRoom = Atomic(true)
