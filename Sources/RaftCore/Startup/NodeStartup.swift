@@ -189,7 +189,8 @@ package struct NodeStartup: Sendable {
             }
             try Self.checkConsistency(recovered)
             let isConfirmed = try recovered.confirm(stateAt: applied)
-            if !isConfirmed { store?.isUnconfirmed = true }
+            // An empty state matches any log, unless that begins after a snapshot which is lost.
+            if !isConfirmed || recovered.damage?.lostSnapshot ?? .zero > .zero { store?.isUnconfirmed = true }
             let logged = recovered.configurations.last ?? recovered.snapshot?.configuration
             if let mismatch = logged?.membership.versions.mismatch(with: versions, of: "this node") {
                 throw StorageError(.foreign, mismatch)
