@@ -70,9 +70,10 @@ extension MachineApplier {
     /// Syncs the state, so that the log up to `index` is not needed any more (rule C14).
     /// - Returns: The reason why that was not possible; nil after a sync.
     func sync(through index: LogIndex) -> String? {
-        guard let store, state.condition == .working, state.applied >= index else {
+        guard let store, state.condition != .failed, state.applied >= index else {
             return "the state machine has not applied entry \(index)"
         }
+        if state.isWitness { return nil }
         do {
             try store.sync()
             return nil

@@ -41,7 +41,8 @@ final class SnapshotService {
             mailbox.post(.input(.snapshotTaken(order, $0)))
         }
         guard let builder else { return report(.impossible(Self.noStore)) }
-        guard !snapshot.isInState else {
+        // A witness with a state on disk may have to apply entries again, so it waits for the state too (rule C13).
+        guard !snapshot.isInState, !(engine.isWitness && engine.snapshots.isStored) else {
             let request = ApplyRequest.sync(through: snapshot.last.index) { failure in
                 if let failure { report(.failed(failure)) } else { builder.takePosition(order, snapshot) }
             }

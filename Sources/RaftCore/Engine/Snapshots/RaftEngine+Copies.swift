@@ -44,7 +44,18 @@ extension RaftEngine {
             let heard = progress.filter { $0.times.wasHeard(within: patience, at: now) }.map(\.member)
             leadership.transfers.removeAll { !heard.contains($0.member) }
         }
-        if role != .leader || transfers.isEmpty { takeSnapshot() }
+        if role != .leader || transfers.isEmpty {
+            if halt?.isTemporary == true { removeCopyWhileHalted() } else { takeSnapshot() }
+        }
         scheduleRemovalOfCopy()
+    }
+
+    /// Replaces the copy at its own position. It may take the very room that the state machine waits for (rule C13).
+    private mutating func removeCopyWhileHalted() {
+        guard var snapshot = snapshots.newest, snapshot.size > 0, appliedIndex >= snapshot.last.index,
+            snapshots.taking == nil, snapshots.installing == nil, snapshots.naming == nil
+        else { return }
+        (snapshot.size, snapshot.checksum, snapshot.isInState) = (0, 0, true)
+        order(snapshot, bytes: snapshots.bytesAtLast)
     }
 }

@@ -17,14 +17,18 @@ extension RaftEngine {
             // The configuration at that position, unless a later committed one has already replaced it.
             let logged = configurations.all.last(where: { $0.id.index <= applySubmitted }), !logged.membership.isEmpty
         else { return false }
-        let last = LogID(term: term, index: applySubmitted)
-        snapshots.lastOrder += 1
-        snapshots.taking = SnapshotState.Taking(
-            order: snapshots.lastOrder, last: last, bytes: log.appendedBytes)
-        var snapshot = Snapshot(last: last, cluster: cluster, configuration: logged)
+        var snapshot = Snapshot(last: LogID(term: term, index: applySubmitted), cluster: cluster, configuration: logged)
         snapshot.isInState = isInState
-        effects.append(.takeSnapshot(snapshots.lastOrder, snapshot))
+        order(snapshot, bytes: log.appendedBytes)
         return true
+    }
+
+    /// Orders this snapshot.
+    /// - Parameter bytes: The value of `EngineLog.appendedBytes` at its position.
+    mutating func order(_ snapshot: Snapshot, bytes: UInt64) {
+        snapshots.lastOrder += 1
+        snapshots.taking = SnapshotState.Taking(order: snapshots.lastOrder, last: snapshot.last, bytes: bytes)
+        effects.append(.takeSnapshot(snapshots.lastOrder, snapshot))
     }
 
     /// The last index that the newest snapshot covers.
