@@ -32,6 +32,9 @@ struct SimulateCommand: ParsableCommand {
     @Option(help: "The state machine and its clients. keyvalue has transactions, leases, watches and locks.")
     var workload = SeedRun.WorkloadKind.registers
 
+    @Flag(inversion: .prefixedNo, help: "Keep the state on disk in every seed, or in none. Default: in one of four.")
+    var stored: Bool?
+
     @Option(help: ArgumentHelp("The number of seeds that run at the same time.", valueName: "n"))
     var jobs = 2
 
@@ -114,7 +117,8 @@ struct SimulateCommand: ParsableCommand {
     ) -> (fingerprint: UInt64, failure: SimulationFailure?) {
         do throws(SimulationFailure) {
             let report = try SeedRun.run(
-                seed, of: workload, requirements: requirements, mutation: mutation, selection: selection,
+                seed, of: workload, requirements: requirements, isStored: stored, mutation: mutation,
+                selection: selection,
                 trace: trace ? { print($0) } : nil)
             print(
                 "seed \(seed): \(report.time / 1_000_000_000) s, \(report.completedOperations) operations completed "
@@ -173,7 +177,8 @@ struct SimulateCommand: ParsableCommand {
         DispatchQueue.concurrentPerform(iterations: jobs) { _ in
             while let seed = totals.withLock({ $0.nextSeed() }) {
                 do throws(SimulationFailure) {
-                    let report = try SeedRun.run(seed, of: workload, requirements: requirements, mutation: mutation)
+                    let report = try SeedRun.run(
+                        seed, of: workload, requirements: requirements, isStored: stored, mutation: mutation)
                     totals.withLock { $0.add(report) }
                 } catch {
                     totals.withLock { $0.failures.append(error) }
@@ -198,6 +203,8 @@ struct SimulateCommand: ParsableCommand {
             rows = rows.map { ($0.0, $0.1, .max) }
             rows += KeyValueSituation.allCases.map { ($0.rawValue, total.counts[$0.rawValue, default: 0], 100) }
         }
+        // Some situations need a state on disk, and others one in memory.
+        if stored != nil { rows = rows.map { ($0.0, $0.1, .max) } }
         var missing: [String] = []
         for (name, count, seeds) in rows {
             print("  \(name) \(count)")
@@ -217,7 +224,8 @@ struct SimulateCommand: ParsableCommand {
 
     /// Prints the faults that are needed for a failure, and the command that replays only those.
     private func narrowDown(_ failure: SimulationFailure) {
-        var shrinker = FailureShrinker(failure, of: workload, requirements: requirements, mutation: mutation)
+        var shrinker = FailureShrinker(
+            failure, of: workload, requirements: requirements, isStored: stored, mutation: mutation)
         let smallest = shrinker.shrink()
         print(
             "narrowed down in \(shrinker.runs) runs from \(failure.faults.count) faults within "
@@ -230,6 +238,7 @@ struct SimulateCommand: ParsableCommand {
     private func replayCommand(_ seed: UInt64, _ selection: SeedRun.Selection) -> String {
         var command = "raft-check simulate --seed \(seed)"
         if workload != .registers { command += " --workload \(workload)" }
+        if let stored { command += stored ? " --stored" : " --no-stored" }
         if short { command += " --short" }
         if let mutation { command += " --mutation \(mutation)" }
         if let faults = selection.faults {

@@ -19,6 +19,10 @@
         // Commit and apply.
         case commitEarlierTerm, commitUnverified, commitBeforeCheck, countLearners, applyTwice
         case applyBeforeDurable, skipFailedCommand, readHalted, forgetCrashes, serveBeforeNoOp
+        // State on disk.
+        case forgetChangedSessions, answerBeforeCommit, keepUndoneSessions, stayHalted
+        case purgeWithoutSync, dropCopyWithoutSync, keepCommitHint
+        case acceptForeignState, acceptStateBehind, serveUnconfirmedState, sendStateRecord, copyAlways, keepCopy
         // Progress.
         case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
         // Reads.

@@ -109,7 +109,7 @@ final class ClusterCore: @unchecked Sendable {
         node.starts += 1
         node.fate = .fine
         node.seen = Observation()
-        node.applied = .zero
+        node.applied = node.disk.database.committed.position
         node.restored = .zero
         node.submissions = []
         node.campaigns = 0
@@ -119,6 +119,7 @@ final class ClusterCore: @unchecked Sendable {
             SeededRandom(seed: seed, of: owner, node.index, world.now.rawValue)
         }
         node.disk.random = random(of: .disk)
+        node.disk.databaseRandom = random(of: .database)
         let process = SimulatedProcess(
             node: node, number: node.starts, cluster: self, random: random(of: .process),
             machineRandom: random(of: .machine))
@@ -131,6 +132,7 @@ final class ClusterCore: @unchecked Sendable {
             stopped(node, "\(error)")
             return
         }
+        guard !process.isDead || !options.isStored else { return }
         // These connections come first.
         for witness in witnesses { greet(node, witness) }
         connect(node)
@@ -149,6 +151,7 @@ final class ClusterCore: @unchecked Sendable {
         node.fate = .stopped(reason)
         properties.stopped(node, reason)
         end(process, reason)
+        if properties.isForeignState(node, reason) { removeForeignDatabase(of: node) }
         // A node with damaged entries is counted as damaged already.
         if node.damage == nil || node.damage == .rot, properties.isOtherCopy(node, reason) {
             node.disk.replace(with: DiskImage(), SimulatedFiles.State())
@@ -177,6 +180,7 @@ final class ClusterCore: @unchecked Sendable {
         world.trace.record(world.now, .ended(process.node.id, why))
         process.die()
         if hasOwnStorage { process.node.disk.files.end(using: &process.node.disk.random) }
+        if options.isStored { maybeCutPower(of: process.node) }
         process.node.process = nil
         process.node.pausedUntil = nil
         ended(process)

@@ -24,6 +24,8 @@ public struct ClusterOptions: Sendable {
     package var applyDelay: ClosedRange<UInt64> = 10_000...500_000
     /// Whether the state machine runs on the driver's own queue.
     public var appliesInline = false
+    /// Whether the state machine keeps its state on disk, as a `StoredStateMachine`.
+    package var isStored = false
     /// The maximum error of a node's clock rate, at most 100 thousandths.
     public var clockDrift: UInt64 = 0
     public var raft = RaftOptions()

@@ -47,15 +47,22 @@ final class SimulatedCluster<Machine: StateMachine> {
         // A start that draws an incarnation uses the same random numbers afterwards as one that does not.
         let chances = process.random
         var startup = NodeStartup(node: node.id, clusterName: "simulation", options: options.raft)
-        let opened = try startup.open(
-            StorageProvider(mark: SimulatedMark(process: process)) { _ in storage }, in: environment)
-        process.random = chances
-        if opened.recovered.terms.last.index > 1 { core.world.coverage.add(.recoveredEntries) }
-        let transport = SimulatedTransport(process: process)
-        startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, clock: { 0 })
         var machine = WatchedMachine(
             makeMachine(), watcher: NodeWatch.of(process), isInline: options.appliesInline,
             release: options.upgrade?.release(at: now))
+        if options.isStored { machine.store = SimulatedStore(makeMachine(), in: process) }
+        startup.stored = machine.stored
+        let opened = try startup.open(
+            StorageProvider(mark: SimulatedMark(process: process)) { _ in storage }, in: environment)
+        process.random = chances
+        if options.isStored {
+            // The last call of a start may be the end of its process.
+            guard !process.isDead else { return }
+            core.properties.openedDatabase(on: node)
+        }
+        if opened.recovered.terms.last.index > 1 { core.world.coverage.add(.recoveredEntries) }
+        let transport = SimulatedTransport(process: process)
+        startup.tracer = RaftTracer(sink: SimulationSink(process: process), level: .debug, clock: { 0 })
         machine.observer = Callback { [unowned self] in for observer in commandObservers { observer($0) } }
         process.knownVersion = machine.release.version
         process.usesTime = machine.release.usesTime
@@ -78,6 +85,8 @@ final class SimulatedCluster<Machine: StateMachine> {
     private func begin(_ raft: Node, _ process: SimulatedProcess) {
         process.hasBegun = true
         raft.begin()
+        // A read that waits for nothing shows whether the node serves a state that does not match its log (rule C15).
+        if core.options.isStored { raft.read(.stale, completion: { _ = try? $0.get().visible }) }
     }
 
     // MARK: By hand

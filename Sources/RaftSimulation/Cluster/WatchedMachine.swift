@@ -20,12 +20,32 @@ struct WatchedCommand<Command: Sendable>: Sendable {
     var command: Command
 }
 
-/// The user's state machine with an observer.
-struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
+/// The user's state machine, with the last entry that it has reached.
+struct WatchedState<Machine: StateMachine>: Sendable {
     var machine: Machine
+    var position = LogIndex.zero
+
+    mutating func advance(to entry: EntryPosition) {
+        position = entry.index
+        machine.advance(to: entry)
+    }
+
+    func snapshot() throws -> (any SnapshotView)? {
+        try machine.snapshot().map { WatchedView(position: position, inner: $0) }
+    }
+
+    mutating func restore(from source: SnapshotSource) throws {
+        position = LogIndex(try source.read(UInt64.self))
+        try machine.restore(from: source)
+    }
+}
+
+/// The user's state machine with an observer. Its state is in memory, or in a `SimulatedStore`.
+struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
+    private var memory: WatchedState<Machine>
+    var store: SimulatedStore<Machine>?
     let release: MachineRelease
-    var wrappedStore: (any StoredStateMachine)? { nil }
-    private(set) var position = LogIndex.zero
+    var wrappedStore: (any StoredStateMachine)? { store }
     private let watcher: Watcher
     let isInline: Bool
     /// The workload's observer of commands, and the entry that is being applied.
@@ -37,17 +57,26 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
 
     /// - Parameter release: the release to simulate; nil for that of `machine`.
     init(_ machine: Machine, watcher: any MachineWatcher, isInline: Bool, release: MachineRelease? = nil) {
-        self.machine = machine
+        memory = WatchedState(machine: machine)
         self.release = release ?? MachineRelease(of: machine)
         self.watcher = Watcher(watcher: watcher)
         self.isInline = isInline
     }
 
+    /// The state that reads, queries and streams see.
+    var visible: WatchedState<Machine> { store?.read() ?? memory }
+
+    /// The state machine with all commands so far, also those that are not committed to its store.
+    private var machine: Machine { (store?.working ?? memory).machine }
+
     mutating func apply(_ command: WatchedCommand<Machine.Command>) throws -> Machine.Output {
-        try watcher.watcher?.willApply(command.bytes, at: position)
+        try watcher.watcher?.willApply(command.bytes, at: entry.index)
         do {
-            let output = try machine.apply(command.command)
-            watcher.watcher?.applied(at: position) { try? Machine.encoded(output: output) }
+            let output =
+                if let store { try store.apply(command.command) } else {
+                    try memory.machine.apply(command.command)
+                }
+            watcher.watcher?.applied(at: entry.index) { try? Machine.encoded(output: output) }
             report(command, .success(output))
             return output
         } catch let refusal as CommandRefused {
@@ -61,10 +90,9 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
     }
 
     mutating func advance(to entry: EntryPosition) {
-        position = entry.index
         self.entry = entry
         watcher.watcher?.advanced(to: entry)
-        machine.advance(to: entry)
+        if let store { store.working.advance(to: entry) } else { memory.advance(to: entry) }
     }
 
     var nextTimer: CommandTimer<WatchedCommand<Machine.Command>>? {
@@ -76,13 +104,12 @@ struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
     }
 
     func snapshot() throws -> (any SnapshotView)? {
-        try machine.snapshot().map { WatchedView(position: position, inner: $0) }
+        if let store { try store.snapshot() } else { try memory.snapshot() }
     }
 
     mutating func restore(from source: SnapshotSource) throws {
-        position = LogIndex(try source.read(UInt64.self))
-        try machine.restore(from: source)
-        watcher.watcher?.restored(to: position)
+        try memory.restore(from: source)
+        watcher.watcher?.restored(to: memory.position)
     }
 
     static func encodeOutput(_ output: Machine.Output, into bytes: inout [UInt8]) throws {
@@ -107,13 +134,13 @@ extension WatchedMachine {
     typealias Query = Machine.Query
     typealias Answer = Machine.Answer
 
-    func answer(_ query: Query) throws -> Answer { try machine.answer(query) }
+    func answer(_ query: Query) throws -> Answer { try visible.machine.answer(query) }
 
     func stream(_ cursor: Query, after wakeUp: StreamWakeUp) throws -> StreamPart<Query, Answer> {
-        try machine.stream(cursor, after: wakeUp)
+        try visible.machine.stream(cursor, after: wakeUp)
     }
 
-    var streamPosition: Int64 { machine.streamPosition }
+    var streamPosition: Int64 { (store?.committed ?? memory).machine.streamPosition }
 
     func changedKeys(after position: Int64) -> [[UInt8]]? { machine.changedKeys(after: position) }
 

@@ -100,22 +100,29 @@ extension ClusterCore {
         driver.submit(call)
     }
 
+    /// Requests a snapshot.
+    /// - Parameter isBackup: Whether it needs a body although the state is on disk (rule S11).
     func askForSnapshot(
-        _ node: SimulatedNode, compacts: Bool,
+        _ node: SimulatedNode, compacts: Bool, isBackup: Bool = false,
         ended: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void = { _ in }
     ) {
         guard let process = node.process, let driver = process.driver else { return }
-        let applied = node.applied
+        // A state on disk may be ahead of the log.
+        let applied = options.isStored ? min(node.applied, driver.engine.appliedIndex) : node.applied
+        if isBackup { process.backups += 1 }
         let number = begin(process, compacts ? "a request to compact" : "a request for a snapshot")
-        let call = AdminCall.snapshot(compacts: compacts) { [unowned self] result in
+        let call = AdminCall.snapshot(compacts: compacts, needsBody: isBackup) { [unowned self] result in
             guard end(number) else { return }
+            if isBackup { properties.backupEnded(try? result.get().snapshot, on: process) }
             switch result {
             case .success(let (snapshot, purged)):
                 world.coverage.add(.snapshotDone)
                 if snapshot.last.index < applied {
                     world.fail("S1", "a snapshot must cover \(applied), but ends at \(snapshot.last)")
                 }
-                if node.disk.image.snapshot?.id != snapshot.id, node.damage == nil,
+                // A copy of a state on disk and a snapshot that names the state replace each other.
+                let isReplaced = options.isStored && node.disk.image.snapshot?.last == snapshot.last
+                if node.disk.image.snapshot?.id != snapshot.id, node.damage == nil, !isReplaced,
                     node.disk.image.snapshot?.last.index ?? .zero <= snapshot.last.index
                 {
                     world.fail("D1", "a snapshot is reported as taken, but is not durable: \(snapshot.id)")

@@ -1,6 +1,7 @@
 import RaftCore
 import RaftMembership
 import RaftMemory
+import RaftTesting
 
 // Disk damage: entries that rot, which come back from a leader (rule D3), and lost data (rule M10).
 extension ClusterCore {
@@ -13,7 +14,7 @@ extension ClusterCore {
             crash(node)
             // When the process ends, a write that cuts the log may still reach the disk.
             let length = node.disk.image.last.index - node.disk.image.base.index
-            if length > 0, fault.salt % 7 == 3, node.disk.image.rotBody(at: fault.salt >> 8) {
+            if length > 0, fault.salt % 7 == 3, needsBody(node), node.disk.image.rotBody(at: fault.salt >> 8) {
                 node.damage = .rot
             } else {
                 rotEntries(node, fault.salt, among: length)
@@ -22,6 +23,7 @@ extension ClusterCore {
             guard mayLose(node) else { return }
             crash(node)
             empty(node)
+            if fault.salt % 3 == 0 { node.disk.database = SimulatedDatabase() }
             if fault.kind == .wipeWithMark {
                 node.mark.stored = nil
                 node.damage = .emptied
@@ -35,7 +37,7 @@ extension ClusterCore {
                 return
             }
             crash(node)
-            node.disk.replace(with: old.image, old.files)
+            rollBack(node, to: old)
             node.damage = .rolledBack
         }
         node.disk.forgetCopies()
@@ -46,7 +48,20 @@ extension ClusterCore {
     /// conformance suite tests damage.
     func mayRot(_ node: SimulatedNode) -> Bool {
         node.damage == nil && node.disk.image.last.index - node.disk.image.base.index > 1 && !hasOwnStorage
-            && maySpare(node)
+            && !node.disk.image.needsState(beyond: node.disk.database.synced.position) && maySpare(node)
+    }
+
+    /// Returns whether a start reads the body of the node's snapshot. A state on disk may make that needless.
+    private func needsBody(_ node: SimulatedNode) -> Bool {
+        node.disk.image.snapshot?.last.index ?? .zero > node.disk.database.committed.position
+    }
+
+    /// Restores an old copy of the data. A state on disk mostly stays, and is then ahead of the log (rule C15).
+    private func rollBack(_ node: SimulatedNode, to copy: SimulatedDisk.Copy) {
+        node.disk.replace(with: copy.image, copy.files)
+        if node.disk.databaseRandom.chance(300) || copy.image.needsState(beyond: node.disk.database.synced.position) {
+            node.disk.database = copy.database
+        }
     }
 
     /// Damages one or several of the last `length` entries, the very last more often than others.
@@ -74,7 +89,7 @@ extension ClusterCore {
     }
 
     /// Returns whether a quorum of intact disks remains without this one, in any configuration that may be in effect.
-    private func maySpare(_ node: SimulatedNode) -> Bool {
+    func maySpare(_ node: SimulatedNode) -> Bool {
         let committed = properties.committedConfiguration
         guard !committed.membership.isEmpty, !isCalm, nodes.allSatisfy({ $0.process?.driver?.engine.change == nil })
         else {
@@ -99,7 +114,7 @@ extension ClusterCore {
             let witnesses = nodes.filter { $0 !== node && remembers($0, node, beyond: copy.image) }
             guard witnesses.count > 1 else { continue }
             crash(node)
-            node.disk.replace(with: copy.image, copy.files)
+            rollBack(node, to: copy)
             node.mark.stored = copy.mark
             node.disk.forgetCopies()
             node.damage = .rolledBackWithMark

@@ -36,6 +36,9 @@ extension ClusterCore {
         case .changeMembership, .transfer, .stepDown: administrate(fault, leader)
         case .snapshot, .compact: askForSnapshot(node, compacts: fault.kind == .compact)
         case .rot, .wipe, .rollback, .wipeWithMark, .rollbackWithMark: damage(node, fault)
+        case .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,
+            .foreignDatabase, .backup:
+            strikeDatabase(fault, fault.salt % 3 == 0 ? leader : node)
         case .confusedNode:
             confusedNode = confusedNode ?? ConfusedNode(self)
             confusedNode?.staysUntil = world.now + fault.span
@@ -194,6 +197,7 @@ extension ClusterCore {
             node.disk.hangsUntil = nil
             node.disk.failsNextSync = false
             node.disk.isFull = false
+            node.disk.databaseFaults = DatabaseFaults()
             node.clock.run(at: 1_000_000, from: world.now)
             node.pausedUntil = nil
             node.process?.boundariesLeft = nil

@@ -8,7 +8,7 @@ extension ClusterCore {
         switch fault.kind {
         case .rotUnnoticed:
             guard mayRot(node) else { return }
-            if fault.salt % 3 == 1, node.disk.image.rotBody(at: fault.salt >> 8) {
+            if fault.salt % 3 == 1, !options.isStored, node.disk.image.rotBody(at: fault.salt >> 8) {
                 node.damage = .rot
             } else {
                 rotEntries(node, fault.salt, among: lastEntries(of: node))

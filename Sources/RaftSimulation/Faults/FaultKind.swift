@@ -25,6 +25,15 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case wipeWithMark, rollbackWithMark
     /// A confused node connects (`ConfusedNode`).
     case confusedNode
+    // Against a state on disk: its calls find no room or a lock, fail, or are the end of the process.
+    case blockedDatabase, copyFillsDisk, failingDatabase, crashInDatabase
+    // An operator deletes the database, puts an older one or that of another cluster in its place, or takes a backup.
+    case deleteDatabase, oldDatabase, foreignDatabase, backup
+
+    static let againstDatabase: [FaultKind] = [
+        .blockedDatabase, .copyFillsDisk, .failingDatabase, .crashInDatabase, .deleteDatabase, .oldDatabase,
+        .foreignDatabase, .backup,
+    ]
 
     /// Whether the fault is an administrative call. These are not made where the number of damaged disks matters.
     var isAdministration: Bool { [.changeMembership, .transfer, .stepDown, .deafTransfer].contains(self) }

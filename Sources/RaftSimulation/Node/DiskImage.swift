@@ -17,7 +17,7 @@ package struct DiskImage: Sendable {
     private var batches: [EntryBatch] = []
     /// Entries whose bytes have been damaged.
     private(set) var rotten: Set<LogIndex> = []
-    /// The snapshot whose body has been damaged.
+    /// The snapshot whose body has been damaged, or whose state a database has lost.
     private(set) var rottenBody: SnapshotID?
     /// The first damaged index. Entries from here on must not count.
     var firstDamage: LogIndex? {
@@ -180,6 +180,14 @@ package struct DiskImage: Sendable {
         rottenBody = id
         return true
     }
+
+    /// Returns whether the snapshot names a state on disk that a database at `position` does not have (rule S11).
+    func needsState(beyond position: LogIndex) -> Bool {
+        snapshot.map { $0.isInState && $0.last.index > position } ?? false
+    }
+
+    /// Records that the database has lost the state that the snapshot names.
+    mutating func loseState() { rottenBody = snapshot?.id }
 
     private func position(of index: LogIndex) -> Int {
         var low = 0

@@ -7,6 +7,10 @@ final class SimulatedDisk {
     var image = DiskImage()
     /// The files of a user's own storage.
     let files = SimulatedFiles()
+    /// The state of a state machine that keeps it on disk. It is apart from the data, and may survive its loss.
+    var database = SimulatedDatabase()
+    var databaseFaults = DatabaseFaults()
+    var databaseRandom = SeededRandom(seed: 0)
     /// The image with an interrupted write of a user's own storage. The write may or may not be on disk.
     var isInDoubt: DiskImage?
     /// The data of each member before it was lost. Other nodes do not know of the loss, so promises of that member
@@ -55,6 +59,7 @@ final class SimulatedDisk {
         var image: DiskImage
         var mark: [UInt8]?
         var files: SimulatedFiles.State
+        var database: SimulatedDatabase
     }
 
     /// Replaces the data on the disk.
@@ -67,7 +72,7 @@ final class SimulatedDisk {
     }
 
     func keepCopy(mark: [UInt8]?) {
-        copies.append(Copy(image: image, mark: mark, files: files.state))
+        copies.append(Copy(image: image, mark: mark, files: files.state, database: database))
         if copies.count > 4 { copies.removeFirst() }
     }
 

@@ -46,6 +46,9 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
         case .machine:
             last = max(last, world.now + process.machineRandom.next(in: process.cluster.options.applyDelay))
             world.insert(.job(process, job), at: last)
+        case .read:
+            last = max(last, world.now + node.disk.databaseRandom.next(in: process.cluster.options.applyDelay))
+            world.insert(.job(process, job), at: last)
         case .mark, .snapshot:
             last = max(last, world.now + node.disk.nextDelay())
             world.insert(.job(process, job), at: last)

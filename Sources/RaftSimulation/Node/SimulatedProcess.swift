@@ -30,6 +30,12 @@ final class SimulatedProcess: @unchecked Sendable {
     var knownVersion = 1
     /// Whether its state machine uses the log's time.
     var usesTime = false
+    /// Whether its state on disk has changes that are not committed.
+    var isInTransaction = false
+    /// The number of backups that wait for a copy of its state on disk.
+    var backups = 0
+    /// Whether a peer or a backup needs a copy of that state, or did when the present snapshot was ordered.
+    var isCopyNeeded = false
 
     /// The random source of its environment.
     var random: SeededRandom

@@ -117,15 +117,29 @@ final class NodeWatch: EngineProbe, MachineWatcher {
         process.cluster.world.coverage.add(.snapshotRestored)
     }
 
+    /// Called when a state on disk has undone its transaction.
+    func rolledBack(to index: LogIndex) {
+        guard !process.isDead else { return }
+        (process.node.applied, current) = (index, nil)
+        process.cluster.world.coverage.add(.batchUndone)
+    }
+
+    /// Called when a state on disk has found no room. The batch is tried again, also a command that failed in it.
+    func postponed() { if process.isInTransaction { failedAt = nil } }
+
     private func advance(to index: LogIndex) -> Bool {
         let node = process.node
         if node.restored > node.applied, index == node.restored.next { node.applied = node.restored }
-        if let failedAt {
+        // A state on disk gets the entries before the failed one again, because their transaction was undone.
+        if let failedAt, index >= failedAt || !process.cluster.options.isStored {
             fail("C7", "the state machine of node \(node.id) applies entry \(index), but failed at \(failedAt)")
         }
         guard index == node.applied.next else {
             fail("C4", "the state machine of node \(node.id) is at \(node.applied), but gets entry \(index)")
             return false
+        }
+        if node.disk.database.isForeign {
+            fail("C15", "node \(node.id) applies entries to the state of another cluster")
         }
         node.applied = index
         guard let entry = process.cluster.properties.committedEntry(at: index) else {
@@ -184,6 +198,6 @@ final class SimulationSink: TraceSink, @unchecked Sendable {
         EventKind.diskStalled.name: .diskStalled, EventKind.memberReturned.name: .returned,
         EventKind.votesWithheld.name: .votesWithheld,
         EventKind.diskFull.name: .diskFull, EventKind.diskRoom.name: .diskRoom,
-        EventKind.machineHalted.name: .machineHalted,
+        EventKind.machineHalted.name: .machineHalted, EventKind.machineResumed.name: .machineResumed,
     ]
 }

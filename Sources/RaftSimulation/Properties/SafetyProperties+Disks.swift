@@ -57,7 +57,8 @@ extension SafetyProperties {
             if node.disk.image.bodies[snapshot.id] == nil, node.usesImages {
                 fail("S2", "\(node.id) records snapshot \(snapshot.id), whose body is not complete")
             }
-            if !snapshot.isWithoutBody,
+            checkSynced(snapshot, on: node)
+            if snapshot.size > 0,
                 let other = contents.updateValue(snapshot.checksum, forKey: snapshot.last), other != snapshot.checksum
             {
                 fail("S1", "two snapshots of \(snapshot.last) differ")
@@ -77,6 +78,9 @@ extension SafetyProperties {
         }
         node.wholes = WholeWrites(of: node.disk.image)
         noteCopies(of: node)
+        if node.disk.database.committed.position > node.disk.image.hardState?.commitHint ?? .zero {
+            world.coverage.add(.stateAheadOfHint)
+        }
     }
 
     func wrote(_ batches: [StorageBatch], on node: SimulatedNode) {
@@ -158,7 +162,9 @@ extension SafetyProperties {
         default: break
         }
         if isOtherCopy(node, reason) { return }
-        guard node.mayStopItself else {
+        if isForeignState(node, reason) { return world.coverage.add(.foreignStateRefused) }
+        // A disk that fails is no reason to find fault with the state.
+        guard node.mayStopItself, !reason.contains("the database of the state machine") else {
             fail("W1", "node \(node.id) stopped after an error that has no valid cause: \(reason)")
             return
         }

@@ -50,8 +50,9 @@ extension SafetyProperties {
             offers[envelope.from] = nil
             checkTerm(reply.term, hard, on: node)
             checkMatch(index, in: reply.term, of: node)
-            // Not before the state machine has the state (rule S2).
+            // Not before the state machine has the state (rule S2), or has halted for lack of room (rule C13).
             if reply.snapshot.size > 0, max(node.applied, node.restored) < reply.snapshot.last.index,
+                node.process?.driver?.engine.halt?.isTemporary != true,
                 node.disk.image.base.index >= reply.snapshot.last.index
             {
                 fail("S2", "\(id) reports \(reply.snapshot) as installed, but its state machine is at \(node.applied)")
@@ -95,6 +96,9 @@ extension SafetyProperties {
 
     /// Checks that a snapshot covers committed entries and that all snapshots of one position are equal (rule S1).
     private func checkOffer(of snapshot: Snapshot, from node: SimulatedNode) {
+        if snapshot.isInState {
+            fail("S11", "\(node.id) sends a snapshot of \(snapshot.last) that names its own state")
+        }
         if committedTerms.term(at: snapshot.last.index) != snapshot.last.term {
             fail("S1", "\(node.id) sends a snapshot of \(snapshot.last), which was not committed")
         }

@@ -25,6 +25,7 @@ extension SafetyProperties {
         checkRemoval(engine, since: seen, on: node)
         checkRoom(engine, after: input, since: seen, on: node)
         noteDamage(input)
+        noteNeedForCopy(engine, on: node)
         checkWitness(engine, since: seen, on: node)
         observe(engine, since: seen, on: node)
     }

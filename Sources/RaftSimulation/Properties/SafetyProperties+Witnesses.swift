@@ -97,7 +97,8 @@ extension SafetyProperties {
     }
 
     func answeredRead(_ node: SimulatedNode) {
-        if let failed = node.process?.watch?.failedAt {
+        // The reader of a state on disk may have begun before the failure.
+        if let failed = node.process?.watch?.failedAt, !options.isStored {
             fail("C11", "node \(node.id) answers a read, though its state machine failed at entry \(failed)")
         }
         guard let engine = node.process?.driver?.engine, isWitness(engine) else { return }

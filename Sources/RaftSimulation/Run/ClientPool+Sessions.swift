@@ -85,6 +85,7 @@ extension ClientPool {
         switch result {
         case .success(let opened):
             core.world.coverage.add(.sessionOpened)
+            core.properties.answered(at: opened.id.index, on: calls[number].process)
             guard !calls[number].isSettled else { return }
             calls[number].isSettled = true
             let client = calls[number].client

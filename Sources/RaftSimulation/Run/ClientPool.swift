@@ -173,6 +173,7 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         switch result {
         case .success(let (output, index)):
             checkCommitted(payload, index)
+            core.properties.answered(at: index, on: calls[number].process)
             if let call = calls[number].session { checkFirst(call, output, at: index) }
             core.properties.highestAcknowledged = max(core.properties.highestAcknowledged, index)
             core.world.coverage.add(.proposalCommitted)
@@ -206,9 +207,10 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         guard end(number), let operation = calls[number].operation else { return }
         switch result {
         case .success(let watched):
-            judge(calls[number], at: watched.position, proof)
+            let state = watched.visible
+            judge(calls[number], at: state.position, proof)
             core.world.coverage.add(.readAnswered)
-            settle(number, workload.answer(to: operation, reading: watched.machine))
+            settle(number, workload.answer(to: operation, reading: state.machine))
         case .failure(let error):
             core.world.coverage.add(error.code == .tooStale ? .staleReadRefused : .readFailed)
             reject(number, error)
@@ -218,12 +220,15 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
     /// Checks the guarantees of a read at the moment of its answer.
     private func judge(_ call: Call, at position: LogIndex, _ proof: ReadProof?) {
         core.properties.answeredRead(call.process.node)
+        // A state on disk is read on another queue, some time after the node has checked the guarantee.
+        let isLate = core.options.isStored
         if case .stale(let age) = call.reading {
             core.world.coverage.add(.staleRead)
-            core.properties.answeredStale(call.process.node, at: position, atMost: age)
+            core.properties.answeredStale(
+                call.process.node, at: position, atMost: age + (isLate ? cluster.now - call.invoked : 0))
             return
         }
-        if proof == .lease { core.properties.answeredByLease(call.process.node) }
+        if proof == .lease, !isLate { core.properties.answeredByLease(call.process.node) }
         switch call.reading {
         case .lease: core.world.coverage.add(proof == .lease ? .leaseRead : .leaseReadByRound)
         case .follower: core.world.coverage.add(.followerRead)

@@ -195,6 +195,7 @@ public final class Simulation<Work: Workload> {
             }
                 && self.cluster.leader?.seen.last.index == self.core.properties.lastCommitted
         }
+        if plan.cluster.isStored { try waitForDatabases(timeout) }
         try wait(timeout, for: "K4", otherwise: "the leader does not run a timer that is due") {
             self.cluster.leader?.process?.driver?.hasDueTimer == false
         }
@@ -212,6 +213,18 @@ public final class Simulation<Work: Workload> {
         }
         if let noise = core.restlessness(of: sound) { throw violation("P4", noise) }
         clients.world.hasRecovered = true
+    }
+
+    /// Waits until no state on disk is halted for lack of room, and no copy of one is left (rules C13, S11).
+    private func waitForDatabases(_ timeout: UInt64) throws(Violation) {
+        try wait(timeout, for: "C13", otherwise: "a state machine stays halted") {
+            self.sound.allSatisfy { $0.process?.driver?.engine.halt == nil }
+        }
+        // A leader keeps a copy that long for a peer that has fallen silent.
+        let patience = 160 * plan.cluster.raft.electionTimeout.upperBound.nanoseconds
+        try wait(timeout + patience, for: "S11", otherwise: "a copy of a state on disk is not removed") {
+            self.sound.allSatisfy { $0.disk.image.snapshot?.size ?? 0 == 0 }
+        }
     }
 
     /// Waits until all calls have ended. A forwarded command may wait for thirty election timeouts, and a little longer

@@ -45,6 +45,11 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case witnessVoted, witnessAcknowledged, witnessInstalled, otherCopy
     /// An empty node was told to form the cluster again, and named a node that has data.
     case refusedFormation
+    // States on disk: calls that found the disk full or the database locked, and what followed.
+    case applyPostponed, commitPostponed, syncPostponed, installPostponed, batchUndone, machineResumed
+    case crashInDatabase, commitsLost, stateCopied, copyRemoved, backupDone
+    /// A start found a state that is ahead of the commit hint, ahead of the log, behind it, or of another cluster.
+    case stateAheadOfHint, stateAheadOfLog, stateBehindLog, foreignStateRefused
     // Crashes during a write.
     case crashKeptWrite, crashLostWrite, crashTornGroup
     // More damage than the rules can repair: without a quorum the nodes only had to report it; with one the cluster

@@ -22,6 +22,8 @@ enum RandomOwner: UInt64 {
     case upgrade
     /// An actor of a workload.
     case actor
+    /// The database of one process, and the plan of faults against databases.
+    case database
 }
 
 extension SeededRandom {

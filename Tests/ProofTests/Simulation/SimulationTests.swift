@@ -31,7 +31,7 @@ struct SimulationTests {
         arguments: [9_002_885, 9_204_549, 8_017_717, 8_030_844, 9_103_439, 9_307_565, 9_407_055, 9_416_349, 9_429_965]
             as [UInt64])
     func failedOnce(seed: UInt64) throws {
-        #expect(throws: Never.self) { try SeedRun.run(seed, requirements: .short) }
+        #expect(throws: Never.self) { try SeedRun.run(seed, requirements: .short, isStored: false) }
     }
 
     /// The coverage point that each kind of damage must reach.

@@ -9,6 +9,7 @@ package import RaftSimulation
 package struct FailureShrinker {
     private let workload: SeedRun.WorkloadKind
     private let requirements: SimulationRequirements
+    private let isStored: Bool?
     private let mutation: Mutation?
     private let property: String
     private let maximumRuns: Int
@@ -20,11 +21,12 @@ package struct FailureShrinker {
 
     package init(
         _ failure: SimulationFailure, of workload: SeedRun.WorkloadKind = .registers,
-        requirements: SimulationRequirements, mutation: Mutation? = nil, maximumRuns: Int = 400
+        requirements: SimulationRequirements, isStored: Bool? = nil, mutation: Mutation? = nil, maximumRuns: Int = 400
     ) {
         self.failure = failure
         self.workload = workload
         self.requirements = requirements
+        self.isStored = isStored
         self.mutation = mutation
         self.maximumRuns = maximumRuns
         property = failure.property
@@ -81,7 +83,7 @@ package struct FailureShrinker {
         runs += 1
         do {
             _ = try SeedRun.run(
-                failure.seed, of: workload, requirements: requirements, mutation: mutation,
+                failure.seed, of: workload, requirements: requirements, isStored: isStored, mutation: mutation,
                 selection: SeedRun.Selection(faults: Set(numbers), end: end))
             return false
         } catch {

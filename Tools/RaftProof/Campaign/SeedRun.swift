@@ -27,11 +27,23 @@ package enum SeedRun {
         }
     }
 
+    /// Returns whether the state machine of a seed keeps its state on disk, unless the caller decides that.
+    ///
+    /// One seed in four does, among them seeds of every other kind. A mutation runs only where it matters.
+    package static func isStored(_ seed: UInt64, with mutation: Mutation?) -> Bool {
+        #if TestBuild
+            if let mutation { return mutation.needsStoredState }
+        #endif
+        return (seed &+ seed / 16) % 4 == 0
+    }
+
     /// Runs a seed.
+    /// - Parameter isStored: Whether the state machine keeps its state on disk; nil lets the seed decide.
     /// - Throws: `SimulationFailure`.
     package static func run(
         _ seed: UInt64, of kind: WorkloadKind = .registers, requirements: SimulationRequirements = .full,
-        mutation: Mutation? = nil, selection: Selection = .everything, trace: ((String) -> Void)? = nil
+        isStored: Bool? = nil, mutation: Mutation? = nil, selection: Selection = .everything,
+        trace: ((String) -> Void)? = nil
     ) throws(SimulationFailure) -> SimulationReport {
         var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: true)
         #if TestBuild
@@ -41,6 +53,7 @@ package enum SeedRun {
         // In addition to the seeds' own faults. All other seeds stay the same.
         if seed % 4 == 2 { plan.addConfusedNode() }
         if seed % 8 == 0 { plan.addUpgrade() }
+        if isStored ?? Self.isStored(seed, with: mutation) { plan.addDatabases() }
         if let faults = selection.faults { plan.faults.removeAll { !faults.contains($0.number) } }
         plan.end = selection.end
         func run<Work: Workload>(_ workload: Work) throws(SimulationFailure) -> SimulationReport {

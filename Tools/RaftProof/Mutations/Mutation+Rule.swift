@@ -36,6 +36,11 @@
             case .raiseVersionEarly: "C10"
             case .readHalted: "C11"
             case .forgetCrashes: "C12"
+            case .forgetChangedSessions: "C5"
+            case .answerBeforeCommit, .keepUndoneSessions, .stayHalted: "C13"
+            case .purgeWithoutSync, .dropCopyWithoutSync, .keepCommitHint: "C14"
+            case .acceptForeignState, .acceptStateBehind, .serveUnconfirmedState: "C15"
+            case .sendStateRecord, .copyAlways, .keepCopy: "S11"
             case .assumeMatch, .hintMovesMatch: "P1"
             case .acceptEarlierStream: "P3"
             case .leakInflight: "P4"
@@ -112,6 +117,9 @@
             case .timerTooEarly, .timerWithoutBrake: "K4"
             }
         }
+
+        /// Whether the rule is about state machines that keep their states on disk.
+        package var needsStoredState: Bool { ["C5", "C13", "C14", "C15", "S11"].contains(rule) }
 
         /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
         /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers,

@@ -104,7 +104,7 @@
                 do {
                     _ = try SeedRun.run(seed, requirements: .short, mutation: rule)
                 } catch {
-                    let isBlind = (try? SeedRun.run(seed, requirements: .short)) == nil
+                    let isBlind = (try? SeedRun.run(seed, requirements: .short, isStored: rule.needsStoredState)) == nil
                     return MutationVerdict.BySimulator(
                         property: "\(error.property): \(error.what)", seed: seed, isBlind: isBlind)
                 }

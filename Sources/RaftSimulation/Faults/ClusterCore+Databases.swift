@@ -1,0 +1,85 @@
+import RaftCore
+import RaftMembership
+import RaftTesting
+
+// Faults against a state machine that keeps its state on disk (rules C13 to C15, S11).
+extension ClusterCore {
+    func strikeDatabase(_ fault: PlannedFault, _ node: SimulatedNode) {
+        var random = SeededRandom(seed: fault.salt, of: .database)
+        let disk = node.disk
+        switch fault.kind {
+        case .blockedDatabase:
+            let calls = DatabaseFaults.Call.allCases
+            disk.databaseFaults.blocked = random.chance(300) ? calls : [random.pick(calls), random.pick(calls)]
+            disk.databaseFaults.probability = random.pick([1000, 1000, 500, 100])
+            world.after(2 * fault.span) { disk.databaseFaults.blocked = [] }
+        case .copyFillsDisk:
+            disk.databaseFaults.isFilledByCopy = true
+            world.after(4 * fault.span) { disk.databaseFaults.isFilledByCopy = false }
+            askForSnapshot(node, compacts: false, isBackup: true)
+        case .failingDatabase:
+            disk.databaseFaults.failing = random.pick([.commit, .sync])
+            node.mayStopItself = true
+        case .crashInDatabase: disk.databaseFaults.fatal = random.pick([.commit, .sync, .install])
+        case .deleteDatabase: replaceDatabase(of: node, with: SimulatedDatabase(), for: fault.span)
+        case .oldDatabase:
+            guard !disk.copies.isEmpty else { return }
+            replaceDatabase(of: node, with: random.pick(disk.copies).database, for: fault.span)
+        case .foreignDatabase:
+            crash(node, restartAfter: fault.span)
+            disk.database.isForeign = disk.database.committed.position > .zero
+        default: askForSnapshot(node, compacts: false, isBackup: true)
+        }
+    }
+
+    /// Gives a stopped node another database of its cluster, unless the cluster cannot spare the state that it loses.
+    private func replaceDatabase(of node: SimulatedNode, with database: SimulatedDatabase, for span: UInt64) {
+        guard node.damage == nil else { return }
+        let isSpare = maySpare(node)
+        // When the process ends, a write that purges the log may still reach the disk.
+        crash(node, restartAfter: span)
+        let image = node.disk.image
+        if image.base.index > .zero, image.needsState(beyond: database.committed.position) {
+            guard isSpare else { return }
+            node.disk.image.loseState()
+            node.damage = .rot
+        }
+        node.disk.database = database
+        node.disk.database.sync()
+    }
+
+    /// Does what the error of a refused start advises: the node gets its own database back, or none.
+    func removeForeignDatabase(of node: SimulatedNode) {
+        if !node.disk.database.isForeign { node.disk.database = SimulatedDatabase() }
+        node.disk.database.isForeign = false
+    }
+
+    /// Decides whether a process has ended alone, so that all its commits stay, or with its host.
+    func maybeCutPower(of node: SimulatedNode) {
+        let disk = node.disk
+        guard disk.databaseRandom.chance(500), disk.database.cutPower(using: &disk.databaseRandom) else { return }
+        world.coverage.add(.commitsLost)
+        world.trace.record(
+            world.now, .event(node.id, "a power cut leaves the state at entry \(disk.database.committed.position)"))
+    }
+}
+
+extension SimulationPlan {
+    /// Lets the state machine keep its state on disk, and adds faults against it. All other faults stay the same.
+    package mutating func addDatabases() {
+        cluster.isStored = true
+        var random = SeededRandom(seed: seed, of: .database)
+        let kinds = FaultKind.againstDatabase + [.blockedDatabase, .blockedDatabase, .crashInDatabase, .compact]
+        let pause = random.pick([2, 5, 10] as [UInt64]) * Self.second
+        var at = random.next(in: 0...pause)
+        while at < Self.longest {
+            faults.append(
+                PlannedFault(
+                    number: faults.count, at: at, kind: random.pick(kinds), node: random.index(below: cluster.servers),
+                    other: 0, span: random.next(in: 1_000_000...random.pick([200_000_000, 3 * Self.second])),
+                    salt: random.next()))
+            at += random.next(in: Self.second / 20...pause)
+        }
+        faults.sort { ($0.at, $0.number) < ($1.at, $1.number) }
+    }
+}

@@ -1,0 +1,55 @@
+import RaftCore
+import RaftMembership
+import RaftTesting
+
+/// The files of a state machine that keeps its state on disk. They survive the processes that use them.
+struct SimulatedDatabase {
+    /// The state after one commit.
+    struct Commit {
+        /// The last entry that the state machine had reached.
+        var position = LogIndex.zero
+        /// The workload's state machine; nil in a new database.
+        var machine: (any StateMachine)?
+        var records: [Int64: [UInt8]] = [:]
+    }
+
+    /// The last commit that was synced, and later ones.
+    private var commits = [Commit()]
+    /// Whether the records name another cluster, as if an operator had mixed up the files of two clusters.
+    var isForeign = false
+
+    /// The state that readers and the next process see.
+    var committed: Commit { commits[commits.count - 1] }
+    /// The state that a power cut leaves at least.
+    var synced: Commit { commits[0] }
+
+    mutating func append(_ commit: Commit) {
+        // Each commit holds a copy of the state, so only the first and the last ones stay.
+        if commits.count == 16 { commits.remove(at: 8) }
+        commits.append(commit)
+    }
+
+    mutating func sync() { commits = [committed] }
+
+    /// Keeps a random prefix of the commits that were not synced. Returns whether one was lost.
+    mutating func cutPower(using random: inout SeededRandom) -> Bool {
+        let (kept, count) = (random.chance(300) ? 0 : random.index(below: commits.count), commits.count)
+        commits = [commits[kept]]
+        return kept < count - 1
+    }
+}
+
+/// The faults that the calls of a node's database have at present.
+struct DatabaseFaults {
+    enum Call: CaseIterable { case apply, commit, sync, install }
+
+    /// The calls that find the disk full or the database locked, and the probability of that in thousandths.
+    var blocked: [Call] = []
+    var probability: UInt64 = 1000
+    /// Whether no commit has room while the disk holds a snapshot with a body (rule S11).
+    var isFilledByCopy = false
+    /// The call that fails next with an I/O error.
+    var failing: Call?
+    /// The call before or after which the process is killed next.
+    var fatal: Call?
+}

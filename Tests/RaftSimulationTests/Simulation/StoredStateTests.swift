@@ -1,0 +1,96 @@
+import RaftCore
+import RaftMembership
+import RaftProof
+import Synchronization
+import Testing
+
+@testable import RaftSimulation
+
+@Suite("States on disk in simulated clusters")
+struct StoredStateTests {
+    private typealias Cluster = SimulatedCluster<RegisterMachine>
+
+    private let second: UInt64 = 1_000_000_000
+
+    private func makeCluster(witnesses: Int = 0, snapshotEntries: Int = 0) throws -> Cluster {
+        var options = ClusterOptions()
+        (options.isStored, options.witnesses) = (true, witnesses)
+        (options.raft.snapshotEntries, options.raft.snapshotRetained) = (snapshotEntries, 0)
+        return try Cluster(options, seed: 1) { RegisterMachine() }
+    }
+
+    /// Waits until a leader has committed its first entry, and returns it.
+    private func leader(of cluster: Cluster) throws -> SimulatedNode {
+        try cluster.run(for: 10 * second) { cluster.core.properties.lastCommitted > 1 }
+        return try #require(cluster.leader)
+    }
+
+    private func write(_ count: UInt64, to cluster: Cluster) throws {
+        let raft = try #require(cluster.raft(try leader(of: cluster)))
+        for value in 1...count {
+            raft.propose(encoded: try RegisterMachine.encoded(.write(key: 0, value: value))) { _ in }
+        }
+        try cluster.run(for: second)
+    }
+
+    private func engine(of node: SimulatedNode) -> RaftEngine? { node.process?.driver?.engine }
+
+    private func hasCaughtUp(_ node: SimulatedNode, in cluster: Cluster) throws -> Bool {
+        try cluster.run(for: 60 * second) {
+            engine(of: node)?.halt == nil && node.reached == cluster.core.properties.lastCommitted
+        }
+    }
+
+    @Test("A copy that has filled the disk is removed although the state machine has halted for that reason (C13, S11)")
+    func copyFillsDisk() throws {
+        let cluster = try makeCluster()
+        try write(3, to: cluster)
+        let follower = try #require(cluster.core.nodes.first { !$0.isLeader })
+        follower.disk.databaseFaults.isFilledByCopy = true
+        cluster.core.askForSnapshot(follower, compacts: false, isBackup: true)
+        try cluster.run(for: second / 10)
+        try write(3, to: cluster)
+        #expect(engine(of: follower)?.halt?.isTemporary == true)
+        #expect(try hasCaughtUp(follower, in: cluster))
+    }
+
+    @Test("A witness keeps the entries that its database could not commit yet (C13, X2)")
+    func witnessWithoutRoom() throws {
+        let cluster = try makeCluster(witnesses: 1, snapshotEntries: 5)
+        let witness = cluster.core.nodes[2]
+        try cluster.run(for: second) { witness.applied == 1 }
+        witness.disk.databaseFaults.blocked = [.commit]
+        try cluster.run(for: 10 * second) { cluster.core.world.coverage[.commitPostponed] > 0 }
+        try write(10, to: cluster)
+        #expect(engine(of: witness)?.halt?.isTemporary == true)
+        witness.disk.databaseFaults.blocked = []
+        #expect(try hasCaughtUp(witness, in: cluster))
+    }
+
+    @Test("A node whose database was deleted answers no read until it has a copy from the leader (C15, S11)")
+    func deletedDatabase() throws {
+        let cluster = try makeCluster(snapshotEntries: 5)
+        try write(10, to: cluster)
+        let follower = try #require(cluster.core.nodes.first { !$0.isLeader })
+        cluster.core.isolate(follower)
+        cluster.core.strikeDatabase(
+            PlannedFault(number: 0, at: 0, kind: .deleteDatabase, node: 0, other: 0, span: 0, salt: 0), follower)
+        try cluster.run(for: second)
+        let refusal = Mutex<RaftError.Code?>(nil)
+        cluster.raft(follower)?.read(
+            .stale, completion: { if case .failure(let error) = $0 { refusal.withLock { $0 = error.code } } })
+        try cluster.run(for: second)
+        #expect(refusal.withLock { $0 } == .unconfirmed)
+        cluster.core.endNetworkFault(after: 0)
+        #expect(try hasCaughtUp(follower, in: cluster))
+        #expect(cluster.core.world.coverage[.stateCopied] == 1)
+    }
+
+    @Test("A seed with a state on disk gives the same run each time")
+    func replay() throws {
+        let runs = try (1...2).map { _ in
+            try SeedRun.run(1, requirements: .short, isStored: true, selection: SeedRun.Selection(end: 2 * second))
+        }
+        #expect(runs[0].fingerprint == runs[1].fingerprint && runs[0].completedOperations > 0)
+    }
+}
