@@ -10,8 +10,12 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     private let initial: Machine
     /// The state of the open transaction; nil between two transactions.
     private var transaction: WatchedState<Machine>? {
-        didSet { process.isInTransaction = transaction != nil }
+        didSet {
+            process.isInTransaction = transaction != nil
+            if transaction == nil { hasCommands = false }
+        }
     }
+    private var hasCommands = false
     /// The state of the last commit. It is kept here too, because a killed process may run on for a moment.
     private(set) var committed: WatchedState<Machine>
 
@@ -47,7 +51,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     func apply(_ command: Machine.Command) throws -> Machine.Output {
         // An error comes when the command has changed the transaction.
         let result = Result { try working.machine.apply(command) }
-        try perform(.apply) {}
+        try perform(.apply) { hasCommands = true }
         return try result.get()
     }
 
@@ -115,7 +119,7 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
     private func perform(_ call: DatabaseFaults.Call, _ work: () -> Void) throws {
         guard survives(call) else { throw StorageError(.io, "the process is dead") }
         if let error = obstacle(to: call) {
-            world.coverage.add(call.coveragePoint)
+            world.coverage.add(error is TransactionLost ? .transactionLost : call.coveragePoint)
             world.trace.record(world.now, .event(process.node.id, "the database cannot \(call): \(error)"))
             process.watch?.postponed()
             throw error
@@ -140,13 +144,14 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         return call == .apply ? !process.isDead : process.passesBoundary()
     }
 
-    private func obstacle(to call: DatabaseFaults.Call) -> StorageError? {
+    private func obstacle(to call: DatabaseFaults.Call) -> (any Error)? {
         let faults = disk.databaseFaults
         let lacksRoom = disk.isFull || faults.isFilledByCopy && disk.image.snapshot?.size ?? 0 > 0
         if call == .commit && lacksRoom || call == .install && disk.isFull {
             return StorageError(.full, "no space left on device")
         }
         guard faults.blocked.contains(call), disk.databaseRandom.chance(faults.probability) else { return nil }
+        if call == .apply, hasCommands, disk.databaseRandom.chance(500) { return TransactionLost() }
         return disk.databaseRandom.chance(500)
             ? StorageError(.full, "no space left on device") : StorageError(.locked, "the database is locked")
     }

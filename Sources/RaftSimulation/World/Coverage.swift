@@ -47,7 +47,7 @@ package enum CoveragePoint: Int, CaseIterable, Sendable {
     case refusedFormation
     // States on disk: calls that found the disk full or the database locked, and what followed.
     case applyPostponed, commitPostponed, syncPostponed, installPostponed, batchUndone, machineResumed
-    case crashInDatabase, commitsLost, stateCopied, copyRemoved, backupDone
+    case transactionLost, crashInDatabase, commitsLost, stateCopied, copyRemoved, backupDone
     /// A start found a state that is ahead of the commit hint, ahead of the log, behind it, or of another cluster.
     case stateAheadOfHint, stateAheadOfLog, stateBehindLog, foreignStateRefused
     // Crashes during a write.
