@@ -25,8 +25,12 @@ extension MachineApplier {
         let proposal = takeProposal(position, of: batch, &waiters)
         advance(to: index)
         guard let call = extensions.call else {
-            expired += carryOut(batch.sessionOrder(at: position), at: index, proposal)
+            let order = batch.sessionOrder(at: position)
+            expired += carryOut(order, at: index, proposal)
             state.applied = index
+            guard case .digest = order else { return }
+            if store != nil { throw EndOfBatch() }
+            beginDigest(at: batch.id(at: position))
             return
         }
         switch state.sessions.begin(call) {
@@ -88,6 +92,9 @@ extension MachineApplier {
         case .close(let id):
             state.sessions.close(id)
             session = id
+        case .digest:
+            if let proposal = proposal as? TypedProposal<Void> { succeedAfterCommit(proposal, (), at: index) }
+            return 0
         case nil:
             // Not reachable: the log accepts only entries that can be decoded.
             failAfterCommit(proposal, RaftError(.refused, "entry \(index) has an unknown session operation"))
@@ -97,6 +104,10 @@ extension MachineApplier {
         if let proposal = proposal as? TypedProposal<OpenedSession> { succeedAfterCommit(proposal, opened, at: index) }
         return expired
     }
+
+    /// Has a digest of the present state computed (rule C16).
+    @inline(never)
+    func beginDigest(at entry: LogID) { digests?.begin(at: entry, version: state.version) { try machine.snapshot() } }
 
     /// Answers a repeated command with the result of the first attempt.
     func answer(_ proposal: Proposal, _ result: SessionResult) {

@@ -7,6 +7,11 @@ struct PostponedBatch: Error {
     let cause: any Error
 }
 
+/// Ends a batch after an entry that asks for a digest, because a view can only be made of a commit (rule C16).
+///
+/// It is thrown, so that no other entry pays for a check.
+struct EndOfBatch: Error {}
+
 // Applies entries to a state machine that keeps its state on disk: each batch in one transaction (rules C5, C13).
 extension MachineApplier {
     /// Continues after the last commit of the state machine. Runs once, before the first request.
@@ -19,14 +24,17 @@ extension MachineApplier {
 
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
     ///
-    /// After `TransactionLost` it returns with a part of them. If it throws, the state is that of a commit, and
-    /// `waiters` has all proposals that were not answered.
+    /// After `TransactionLost` or `EndOfBatch` it returns with a part of them. If it throws, the state is that of a
+    /// commit, and `waiters` has all proposals that were not answered.
     func applyAndCommit(_ batch: EntryBatch, _ waiters: inout WaiterQueue, to store: StateStore) throws {
         guard !batch.isEmpty, batch.lastIndex > state.applied else { return }
-        let batch = batch.slice(from: max(batch.firstIndex, state.applied.next))
+        var batch = batch.slice(from: max(batch.firstIndex, state.applied.next))
         let before = waiters
+        var wantsDigest = false
         do {
-            try applyEntries(batch, &waiters)
+            do { try applyEntries(batch, &waiters) } catch is EndOfBatch {
+                (batch, wantsDigest) = (batch.prefix(through: state.applied), true)
+            }
             guard !state.isWitness else { return }
             state.replicated.last.term = batch.term(at: batch.count - 1)
             try commit(to: store)
@@ -51,6 +59,7 @@ extension MachineApplier {
             throw FailedCommand(reason: failed.reason, proposal: nil)
         }
         (state.failures, state.postponed) = (0, nil)
+        if wantsDigest { beginDigest(at: state.replicated.last) }
         streams.stateReplaced()
         sendAnswers()
     }

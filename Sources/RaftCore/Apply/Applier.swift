@@ -148,6 +148,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     /// The state on disk, and the threads that read it; nil for a state machine in memory.
     let store: StateStore?
     private let readers: ReaderPool?
+    /// Computes the digests that entries ask for; nil where no client can ask for them.
+    let digests: StateDigests?
     /// The versions of the state machine that this program knows.
     let release: MachineRelease
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
@@ -175,7 +177,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         gauge: AppliedGauge = AppliedGauge(), pulse: LivenessCounters = LivenessCounters(),
         tally: ProposalTally = ProposalTally(), forwarded: ForwardedCalls = ForwardedCalls(),
         crashes: CrashCounter = CrashCounter(), streams: StreamHub = StreamHub { _ in }, store: StateStore? = nil,
-        readers: ReaderPool? = nil,
+        readers: ReaderPool? = nil, digests: StateDigests? = nil,
         clock: @escaping @Sendable () -> UInt64 = { 0 }, tracer: RaftTracer = .silent,
         report: @escaping @Sendable (Mail) -> Void
     ) {
@@ -196,6 +198,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         barrier = crashes.barrier
         self.store = store
         self.readers = readers
+        self.digests = digests
         release = MachineRelease(of: machine)
         self.clock = clock
         self.tracer = tracer

@@ -15,6 +15,8 @@ final class ApplyQueue {
     /// The calls whose commands this node has forwarded. The applier ends them.
     let forwarded = ForwardedCalls()
     let streams: StreamHub
+    /// The digests of the state. Any thread may use them.
+    let digests: StateDigests
     private let applier: any Applier
     private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
@@ -48,6 +50,7 @@ final class ApplyQueue {
         streams = StreamHub(for: Machine.self, isStored: store != nil, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
         readers = store.map { _ in ReaderPool(in: environment, limit: engine.options.inboxCalls) }
+        digests = StateDigests(after: engine.log.last, tracer: tracer) { environment.makeQueue(for: .snapshot) }
         storedAtStart = store?.committed.last.index ?? .zero
         batchSize = engine.options.applyBatch
         hasMetrics = !machine.metrics.isEmpty
@@ -57,7 +60,7 @@ final class ApplyQueue {
             machine: machine, applied: engine.appliedIndex, serialQueue: ownQueue ?? environment.driverQueue,
             isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
             gate: gate, gauge: gauge, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
-            crashes: crashes, streams: streams, store: store, readers: readers,
+            crashes: crashes, streams: streams, store: store, readers: readers, digests: digests,
             clock: { environment.now().rawValue }, tracer: tracer, report: { mailbox.post($0) })
     }
 
@@ -169,5 +172,6 @@ final class ApplyQueue {
     func stop() {
         ownQueue?.stop()
         readers?.stop()
+        digests.stop()
     }
 }

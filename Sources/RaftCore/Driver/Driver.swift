@@ -79,7 +79,11 @@ package final class Driver: Job, @unchecked Sendable {
     package var hasDueTimer: Bool { applyQueue.gauge.deadline <= engine.logTime(at: now) }
     package var load: NodeLoad { calls.load }
     package func status(at now: Instant) -> RaftStatus { observer.status(engine, load, at: now) }
-    func metrics(at now: Instant) -> RaftMetrics { observer.metrics(engine, load, at: now) }
+    func metrics(at now: Instant) -> RaftMetrics {
+        var metrics = observer.metrics(engine, load, at: now)
+        metrics.stateDiffers = applyQueue.digests.differs
+        return metrics
+    }
 
     // MARK: A turn
 

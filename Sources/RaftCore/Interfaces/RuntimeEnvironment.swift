@@ -66,7 +66,7 @@ package enum QueuePurpose: Hashable, Sendable {
     case machine
     /// Reads of a state on disk. There are several such queues.
     case read
-    /// Writing, reading and restoring snapshots, which may take minutes.
+    /// Writing, reading and restoring snapshots, and digests of the state, which may take minutes.
     case snapshot
 }
 

@@ -13,7 +13,7 @@ package struct EntryKind: RawRepresentable, Hashable, Sendable {
     package static let command = EntryKind(rawValue: 2)
     /// A membership configuration (§6).
     package static let configuration = EntryKind(rawValue: 3)
-    /// Opens or closes a client session (D§6.3, rule W4).
+    /// Opens or closes a client session (D§6.3, rule W4), or asks for a digest of the state (rule C16).
     package static let session = EntryKind(rawValue: 4)
 
     package var isKnown: Bool { (1...4).contains(rawValue) }

@@ -3,12 +3,14 @@ import RaftMembership
 /// The payload of a session entry (kind 4), little-endian: the command (1 byte), then
 ///
 /// 1 open: the session's number (8), timeout (8), sessions (4), results (4), bytes of results (4) ·
-/// 2 close: the session's index (8) and number (8).
+/// 2 close: the session's index (8) and number (8) · 3 digest: nothing.
 ///
 /// A session entry carries the leader's time.
 package enum SessionCommand: Hashable, Sendable {
     case open(nonce: UInt64, SessionLimits)
     case close(SessionID)
+    /// Has every member compute a digest of its state (rule C16). It changes no session.
+    case digest
 
     package func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 32)
@@ -21,6 +23,7 @@ package enum SessionCommand: Hashable, Sendable {
             writer.write(UInt8(2))
             writer.write(session.index.rawValue)
             writer.write(session.nonce)
+        case .digest: writer.write(UInt8(3))
         }
         return writer.bytes
     }
@@ -33,6 +36,7 @@ package enum SessionCommand: Hashable, Sendable {
             switch try reader.read(UInt8.self) {
             case 1: self = .open(nonce: try reader.read(), try SessionLimits(from: &reader))
             case 2: self = .close(SessionID(index: LogIndex(try reader.readBounded()), nonce: try reader.read()))
+            case 3: self = .digest
             default: throw WireError.outOfBounds(0)
             }
             try reader.finish()

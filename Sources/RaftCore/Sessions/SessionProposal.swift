@@ -5,20 +5,18 @@ package enum SessionRequest: Hashable, Sendable {
     case call(SessionCall)
     case open(nonce: UInt64)
     case close(SessionID)
+    case digest
 
     func draft(payload: [UInt8], at time: UInt64, _ limits: SessionLimits) -> EntryDraft {
+        let command: SessionCommand
         switch self {
         case .call(let call):
-            EntryDraft(
+            return EntryDraft(
                 .command, extensions: EntryExtensions(call: call, leaderTime: time).encode(), payload: payload)
-        case .open(let nonce):
-            EntryDraft(
-                .session, extensions: EntryExtensions(leaderTime: time).encode(),
-                payload: SessionCommand.open(nonce: nonce, limits).encode())
-        case .close(let session):
-            EntryDraft(
-                .session, extensions: EntryExtensions(leaderTime: time).encode(),
-                payload: SessionCommand.close(session).encode())
+        case .open(let nonce): command = .open(nonce: nonce, limits)
+        case .close(let session): command = .close(session)
+        case .digest: command = .digest
         }
+        return EntryDraft(.session, extensions: EntryExtensions(leaderTime: time).encode(), payload: command.encode())
     }
 }

@@ -109,6 +109,7 @@ extension MetricReport {
         add(.snapshotsDelivered, metrics.snapshots.delivered)
         add(.snapshotSent, metrics.snapshots.sentBytes)
         add(.snapshotReceived, metrics.snapshots.receivedBytes)
+        add(.stateDiffers, metrics.stateDiffers)
         add(.openStreams, UInt64(metrics.openStreams))
         add(.inboxDropped, metrics.inboxDropped)
     }

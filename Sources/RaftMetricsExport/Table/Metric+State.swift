@@ -31,6 +31,9 @@ extension Metric {
     static let haltedBefore = Metric(
         "raft_halted_before_index", .gauge,
         meaning: "The index of the entry that halted the state machine; 0 while it runs")
+    static let stateDiffers = Metric(
+        "raft_state_differs", .gauge,
+        meaning: "1 if the last raftctl verify found that the node's state differs from that of other members")
     static let failed = Metric("raft_failed", .gauge, meaning: "1 if the node stopped after an error")
 
     // Queues

@@ -56,6 +56,12 @@ extension EventKind {
             "The process crashed while it applied this entry. After 3 such crashes, the state machine halts.")
     }
 
+    @inlinable public static var stateDiffers: EventKind {
+        EventKind(
+            "raft.state.differs", id: "ad8cbd28ee6b44dba424abbaaf5c3042", level: .critical, fields: "index",
+            "This node's state differs from that of other members. raftctl verify says how to replace it.")
+    }
+
     @inlinable public static var timerStuck: EventKind {
         EventKind(
             "raft.timer.stuck", id: "121eb247175541cfac8dafc2dbbdb940", level: .warning, fields: "count reason",

@@ -20,6 +20,9 @@ public struct RaftMetrics: Hashable, Sendable {
     public var entriesApplied: UInt64 = 0
     /// The streams that are open on this node, of its own program and of clients.
     public var openStreams = 0
+    /// Whether the last `raftctl verify` found that this node's state differs from the majority's, or found different
+    /// states and no majority (rule C16).
+    public var stateDiffers = false
     /// Messages of peers that were dropped because the node's inbox was full (rule N2).
     public var inboxDropped: UInt64 = 0
     /// For each proposal, the time from its append until it was known to be committed.

@@ -1,0 +1,143 @@
+import RaftMembership
+import RaftTracing
+import Synchronization
+
+/// One member's digest of its state at one entry.
+package enum StateDigest: Hashable, Sendable {
+    case value(UInt64)
+    /// The member has no digest yet, for this reason.
+    case pending(String)
+    /// The member will never have this digest, for this reason.
+    case missing(String)
+}
+
+/// The result of a comparison of digests, for one member.
+package enum DigestVerdict: UInt8, Hashable, Sendable {
+    /// The member has the digest of the majority.
+    case agrees = 1
+    /// The majority has another digest.
+    case differs = 2
+    /// The digests differ, and none has a majority.
+    case undecided = 3
+}
+
+/// Computes the digests of this node's state in the background, and keeps the last ones (rule C16).
+///
+/// One digest is computed at a time, on a thread of its own that the first one creates. At most one other waits, for
+/// each of them holds an old state. Any thread may use this object.
+final class StateDigests: Sendable {
+    private struct Work {
+        let index: LogIndex
+        let view: any SnapshotView
+        let version: Int
+    }
+
+    private struct State {
+        var results: [(index: LogIndex, digest: StateDigest)] = []
+        var waiting: Work?
+        var queue: (any SerialQueue)?
+        var isStopped = false
+        var verdict = (index: LogIndex.zero, value: DigestVerdict.agrees)
+
+        mutating func update(_ index: LogIndex, to digest: StateDigest) {
+            if let position = results.firstIndex(where: { $0.index == index }) { results[position].digest = digest }
+        }
+    }
+
+    /// The number of results that are kept.
+    static let limit = 8
+
+    private let makeQueue: @Sendable () -> any SerialQueue
+    /// The last entry of the log at the start of this process.
+    private let lastAtStart: LogID
+    private let tracer: RaftTracer
+    private let state = Mutex(State())
+
+    /// - Parameter makeQueue: Makes a queue that never runs a job on the calling thread.
+    init(after lastAtStart: LogID, tracer: RaftTracer, makeQueue: @escaping @Sendable () -> any SerialQueue) {
+        self.lastAtStart = lastAtStart
+        self.tracer = tracer
+        self.makeQueue = makeQueue
+    }
+
+    /// Returns the digest at an entry; nil if it was never begun, or is forgotten.
+    func digest(at index: LogIndex) -> StateDigest? {
+        state.withLock { $0.results.first { $0.index == index }?.digest }
+    }
+
+    /// Begins a digest of the state at `entry`, unless that entry is only applied again after a restart.
+    /// - Parameter snapshot: Returns the state. Called at once, or not at all.
+    func begin(at entry: LogID, version: Int, of snapshot: () throws -> (any SnapshotView)?) {
+        // An entry of a later term has replaced one that the log had at the start.
+        guard entry.index > lastAtStart.index || entry.term > lastAtStart.term else { return }
+        var digest = StateDigest.missing("its state machine does not support snapshots")
+        var work: Work?
+        do {
+            work = try snapshot().map { Work(index: entry.index, view: $0, version: version) }
+            if work != nil { digest = .pending("it is still computing its digest") }
+        } catch {
+            digest = Self.failure(error)
+        }
+        state.withLock { state in
+            state.results = state.results.suffix(Self.limit - 1) + [(entry.index, digest)]
+            guard work != nil, !state.isStopped else { return }
+            // The view that has waited is released outside the lock.
+            swap(&work, &state.waiting)
+            if let work { return state.update(work.index, to: .missing("a later comparison has replaced this one")) }
+            state.queue = state.queue ?? makeQueue()
+            state.queue?.schedule(ClosureJob { self.computeNext() })
+        }
+    }
+
+    private func computeNext() {
+        guard let work = state.withLock({ $0.waiting.take() }) else { return }
+        var hash = XXH64()
+        let sink = SnapshotSink(version: work.version) { [self] bytes in
+            if state.withLock({ $0.isStopped }) { throw CancellationError() }
+            hash.add(bytes)
+        }
+        let digest: StateDigest
+        do {
+            try work.view.writeForDigest(to: sink)
+            try sink.flush()
+            digest = .value(hash.value)
+        } catch {
+            digest = Self.failure(error)
+        }
+        state.withLock { $0.update(work.index, to: digest) }
+    }
+
+    private static func failure(_ error: any Error) -> StateDigest {
+        .missing("its state could not be read: \("\(error)".prefix(500))")
+    }
+
+    /// Cancels the digests, and ends the thread.
+    func stop() {
+        let (queue, _) = state.withLock { state in
+            state.isStopped = true
+            return (state.queue.take(), state.waiting.take())
+        }
+        queue?.stop()
+    }
+
+    // MARK: Verdicts
+
+    /// Whether the last comparison has found a difference that may be this node's fault.
+    var differs: Bool { state.withLock { $0.verdict.value != .agrees } }
+
+    /// Records the result of a comparison. Ignores it unless it is the newest, and concerns a digest of this node.
+    func record(_ verdict: DigestVerdict, at index: LogIndex) {
+        guard case .value? = digest(at: index) else { return }
+        let isNew = state.withLock { state in
+            guard index > state.verdict.index else { return false }
+            state.verdict = (index, verdict)
+            return true
+        }
+        guard isNew, verdict != .agrees else { return }
+        let others =
+            verdict == .differs ? "that of the majority" : "that of another member, and no state has a majority"
+        tracer.critical(
+            .stateDiffers, "the state of this node at entry \(index) differs from \(others): see raftctl verify",
+            fields: [.index(index.rawValue)])
+    }
+}

@@ -1,0 +1,131 @@
+import RaftMembership
+import RaftTracing
+import Synchronization
+import TestHelpers
+import Testing
+
+@testable import RaftCore
+
+@Suite("Digests of the state")
+struct StateDigestsTests {
+    private final class Queue: SerialQueue {
+        let jobs = Mutex<[any Job]>([])
+        func schedule(_ job: any Job) { jobs.withLock { $0.append(job) } }
+        func run() { while let job = jobs.withLock({ $0.popLast() }) { job.run() } }
+    }
+
+    private struct View: SnapshotView {
+        var body: @Sendable (SnapshotSink) throws -> Void = { try $0.write([1]) }
+        func write(to sink: SnapshotSink) throws { Issue.record("a digest uses writeForDigest") }
+        func writeForDigest(to sink: SnapshotSink) throws { try body(sink) }
+    }
+
+    private let queue = Queue()
+    private let events = MemorySink()
+    private let digests: StateDigests
+
+    init() {
+        let tracer = RaftTracer(sink: events, level: .info)
+        digests = StateDigests(after: LogID(term: 1, index: 1), tracer: tracer) { [queue] in queue }
+    }
+
+    private func begin(_ index: LogIndex, _ view: View = View()) {
+        digests.begin(at: LogID(term: 1, index: index), version: 1) { view }
+    }
+
+    private func hash(_ bytes: [UInt8], inPiecesOf size: Int = 1 << 20) -> UInt64 {
+        var hash = XXH64()
+        for start in stride(from: 0, to: bytes.count, by: size) {
+            bytes[start..<min(start + size, bytes.count)].withUnsafeBytes { hash.add($0) }
+        }
+        return hash.value
+    }
+
+    @Test(
+        "The hash equals that of the library xxHash, however the bytes are split",
+        arguments: [
+            (0, 0xEF46_DB37_51D8_E999), (3, 0x9FF7_0A63_5A62_09AB), (31, 0x0F18_7C62_B1E7_22B7),
+            (32, 0x91B0_CB09_31A8_C629), (77, 0xC4CE_4E3A_D65F_6DE0), (1000, 0x2527_5608_A9CF_C168),
+        ] as [(Int, UInt64)])
+    func vectors(count: Int, expected: UInt64) {
+        let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 * 7) }
+        for size in [1, 5, 32, 33, 70, 1000] { #expect(hash(bytes, inPiecesOf: size) == expected) }
+    }
+
+    @Test("An entry that the log had at the start costs no digest, but one that replaces it does (C16)")
+    func replay() {
+        begin(1)
+        #expect(digests.digest(at: 1) == nil)
+        digests.begin(at: LogID(term: 2, index: 1), version: 1) { View() }
+        queue.run()
+        #expect(digests.digest(at: 1) == .value(hash([1])))
+    }
+
+    @Test("While a digest is computed only the newest other one waits, and old results are forgotten (C16)")
+    func bounds() {
+        begin(2, View { _ in for index: LogIndex in [3, 4] { begin(index) } })
+        queue.run()
+        #expect(digests.digest(at: 2) == .value(hash([])))
+        #expect(digests.digest(at: 3) == .missing("a later comparison has replaced this one"))
+        #expect(digests.digest(at: 4) == .value(hash([1])))
+        for offset in 1..<StateDigests.limit { begin(LogIndex(4) + offset) }
+        #expect(digests.digest(at: 3) == nil && digests.digest(at: 4) != nil)
+    }
+
+    @Test("A state machine without snapshots has no digest, and says so (C16)")
+    func withoutSnapshots() {
+        digests.begin(at: LogID(term: 1, index: 2), version: 1) { nil }
+        #expect(digests.digest(at: 2) == .missing("its state machine does not support snapshots"))
+    }
+
+    @Test("A shutdown ends a digest at its next piece, and an incomplete digest has no value")
+    func cancellation() {
+        let view = View { sink in
+            digests.stop()
+            #expect(throws: CancellationError.self) { try sink.write([UInt8](repeating: 0, count: 1 << 20)) }
+        }
+        begin(2, view)
+        queue.run()
+        #expect(digests.digest(at: 2) == .missing("its state could not be read: CancellationError()"))
+    }
+
+    @Test("A difference is reported once, and only a later agreement ends it (C16)")
+    func verdicts() {
+        for index: LogIndex in [2, 3, 4] {
+            begin(index)
+            queue.run()
+        }
+        digests.record(.differs, at: 9)
+        #expect(!digests.differs)
+        for _ in 1...2 { digests.record(.differs, at: 3) }
+        digests.record(.agrees, at: 2)
+        #expect(digests.differs && events.events(of: .stateDiffers).count == 1)
+        digests.record(.agrees, at: 4)
+        #expect(!digests.differs)
+    }
+
+    @Test("A state on disk is committed at the entry, and its digest has none of the later commands (C16)")
+    func endsBatch() throws {
+        var builder = EntryBatchBuilder(firstIndex: 1)
+        for number in [5, 6, nil, 7, 8] {
+            if let number {
+                builder.append(.command, term: 1, extensions: [], payload: try StoredList.encoded(number))
+            } else {
+                let time = EntryExtensions(leaderTime: 1).encode()
+                builder.append(.session, term: 1, extensions: time, payload: SessionCommand.digest.encode())
+            }
+        }
+        let disk = ListDisk()
+        let machine = StoredList(disk)
+        let applier = MachineApplier(
+            machine: machine, applied: 0, serialQueue: queue, isInline: false, storage: CountingStorage(),
+            group: .first, store: try StateStore(opening: machine), digests: digests, report: { _ in })
+        applier.submit(.apply(through: 5, entries: [builder.finish()], waiters: WaiterQueue()))
+        queue.run()
+        #expect(disk.numbers == [5, 6, 7, 8] && disk.now.rollbacks == 0)
+        var bytes: [UInt8] = []
+        let sink = SnapshotSink(pieceSize: 1) { bytes += $0 }
+        try sink.encode([5, 6])
+        #expect(digests.digest(at: 3) == .value(hash(bytes)))
+    }
+}
