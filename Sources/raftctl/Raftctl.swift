@@ -18,7 +18,7 @@ struct Raftctl: AsyncParsableCommand {
             TransactionCommand.self, LeaseCommand.self, LockCommand.self, StoreCommand.self, ProposeCommand.self,
             QueryCommand.self, RunSQLCommand.self,
             MemberCommand.self, TransferLeaderCommand.self, RaiseVersionCommand.self, SnapshotCommand.self,
-            CompactCommand.self, BackupCommand.self, RestoreCommand.self, TraceCommand.self,
+            CompactCommand.self, BackupCommand.self, RestoreCommand.self, VerifyCommand.self, TraceCommand.self,
         ])
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

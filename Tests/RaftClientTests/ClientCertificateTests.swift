@@ -35,7 +35,8 @@ struct ClientCertificateTests {
         report(.verified(owner), on: channel)
         let requests: [[ClientRequest]] = [
             [.status, .members, .metrics, .query([1])], [.propose([1]), .openSession, .close(Samples.session)],
-            [.change([.remove(7)]), .transferLeadership(), .backup(), .traceLevels, .recording()],
+            [.change([.remove(7)]), .transferLeadership(), .backup(), .traceLevels, .recording()]
+                + [ClientRequest(.verify), ClientRequest(.digest(DigestRequest(node: 1, index: 7)))],
         ]
         for (position, requests) in requests.enumerated() {
             try harness.send(requests, on: channel)

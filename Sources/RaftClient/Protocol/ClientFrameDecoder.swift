@@ -143,6 +143,8 @@ package struct ClientFrameDecoder {
             let call = try SessionCodec.call(&reader)
             request = .proposeInSession([UInt8](try reader.readRaw(reader.remaining)), call)
         case ClientProtocol.Kind.closeSession: request = .closeSession(try SessionCodec.session(&reader))
+        case ClientProtocol.Kind.verify: request = .verify
+        case ClientProtocol.Kind.digest: request = .digest(try DigestRequest(from: &reader))
         case ClientProtocol.Kind.traceLevel:
             let level: UInt8 = try reader.read()
             guard level == 255 || TraceLevel(rawValue: level) != nil else {
@@ -197,9 +199,10 @@ package struct ClientFrameDecoder {
             response = .error(try error(&reader))
         case ClientProtocol.Kind.nodeStatus:
             response = .status(try RaftStatus(from: &reader))
-        case ClientProtocol.Kind.membership:
-            let rest = try reader.readRaw(reader.remaining)
-            response = .members(rest.isEmpty ? Membership() : try MembershipCodec.decode(rest).membership)
+        case ClientProtocol.Kind.membership: response = .members(try membership(&reader))
+        case ClientProtocol.Kind.verifying:
+            response = .verifying(LogIndex(try reader.readBounded()), try membership(&reader))
+        case ClientProtocol.Kind.stateDigest: response = .digest(try StateDigest(from: &reader))
         case ClientProtocol.Kind.snapshotTaken:
             let id = try reader.readSnapshotID()
             response = .snapshotTaken(id, purged: LogIndex(try reader.readBounded()))
@@ -224,6 +227,11 @@ package struct ClientFrameDecoder {
         }
         try reader.finish()
         return .response(id, ClientResponse(response))
+    }
+
+    private static func membership(_ reader: inout ByteReader) throws -> Membership {
+        let rest = try reader.readRaw(reader.remaining)
+        return rest.isEmpty ? Membership() : try MembershipCodec.decode(rest).membership
     }
 
     private static func error(_ reader: inout ByteReader) throws(WireError) -> RaftError {

@@ -46,6 +46,8 @@ package enum ClientFrameEncoder {
             case .nextStreamPart: (ClientProtocol.Kind.nextStreamPart, [])
             case .streamProgress: (ClientProtocol.Kind.streamProgress, [])
             case .closeStream: (ClientProtocol.Kind.closeStream, [])
+            case .verify: (ClientProtocol.Kind.verify, [])
+            case .digest(let request): (ClientProtocol.Kind.digest, request.encode())
             case .unsupported(let kind): (kind, [])
             }
         appendFrame(request.trace == nil ? kind : kind | ClientProtocol.traced, bytes: bytes, to: &buffer) { writer in
@@ -65,7 +67,7 @@ package enum ClientFrameEncoder {
             case .recording(let first): writer.write(first)
             case .translate(_, let translation): writer.write(translation.rawValue)
             case .propose, .status, .members, .bootstrap, .change, .backupChunk, .openSession, .closeSession,
-                .traceLevel, .unsupported:
+                .traceLevel, .verify, .digest, .unsupported:
                 break
             }
         }
@@ -102,6 +104,12 @@ package enum ClientFrameEncoder {
             appendAnswer(ClientProtocol.Kind.streamPart, id: id, bytes: part.encode(), to: &buffer)
         case .session(let session):
             appendAnswer(ClientProtocol.Kind.sessionOpened, id: id, bytes: SessionCodec.encode(session), to: &buffer)
+        case .verifying(let index, let members):
+            appendAnswer(ClientProtocol.Kind.verifying, id: id, bytes: encode(members), to: &buffer) {
+                $0.write(index.rawValue)
+            }
+        case .digest(let digest):
+            appendAnswer(ClientProtocol.Kind.stateDigest, id: id, bytes: digest.encode(), to: &buffer)
         case .formed(let cluster):
             appendAnswer(ClientProtocol.Kind.formed, id: id, bytes: [], to: &buffer) { writer in
                 writer.write(cluster.high)

@@ -47,6 +47,8 @@ package enum ClientProtocol {
         package static let backup: UInt8 = 0x20
         package static let backupChunk: UInt8 = 0x21
         package static let metrics: UInt8 = 0x24
+        package static let verify: UInt8 = 0x28
+        package static let digest: UInt8 = 0x29
         package static let openSession: UInt8 = 0x30
         package static let proposeInSession: UInt8 = 0x31
         package static let closeSession: UInt8 = 0x32
@@ -65,6 +67,8 @@ package enum ClientProtocol {
         package static let time: UInt8 = 0x48
         package static let streamPart: UInt8 = 0x49
         package static let backupOffer: UInt8 = 0x50
+        package static let verifying: UInt8 = 0x58
+        package static let stateDigest: UInt8 = 0x59
         package static let sessionOpened: UInt8 = 0x60
         package static let traceLevels: UInt8 = 0x68
         package static let recordingPart: UInt8 = 0x69

@@ -27,6 +27,8 @@ extension ClientRequest {
         case .nextStreamPart: "nextStreamPart"
         case .streamProgress: "streamProgress"
         case .closeStream: "closeStream"
+        case .verify: "verify"
+        case .digest: "digest"
         case .unsupported: "unsupported"
         }
     }

@@ -29,6 +29,9 @@ package struct ClientRequest: Hashable, Sendable {
         /// Has a stream asked although nothing concerns it. Nil for all streams of the connection.
         case streamProgress(UInt64?)
         case closeStream(UInt64)
+        /// Has every member compute a digest of its state.
+        case verify
+        case digest(DigestRequest)
         /// A request of a kind that this release does not know. Only nodes receive it.
         case unsupported(UInt8)
     }
@@ -163,6 +166,8 @@ package struct ClientRequest: Hashable, Sendable {
     var isRepeatable: Bool {
         switch kind {
         case .query, .status, .members, .metrics, .traceLevel, .recording, .translate, .logTime, .openStream: true
+        // Another entry only costs another digest.
+        case .verify, .digest: true
         // Only one connection has the stream.
         case .nextStreamPart, .streamProgress, .closeStream: false
         // An unused session expires, and a command of a session is applied once even if it is sent several times.
@@ -179,6 +184,7 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .query, .status, .members, .metrics, .traceLevel, .recording, .translate: false
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: false
+        case .verify, .digest: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
         case .proposeInSession: true
@@ -197,11 +203,11 @@ package struct ClientRequest: Hashable, Sendable {
     /// Whether to send the request to the leader if possible.
     var wantsLeader: Bool {
         switch kind {
-        case .propose, .change, .transfer, .snapshot, .backupChunk: true
+        case .propose, .change, .transfer, .snapshot, .backupChunk, .verify: true
         case .openSession, .proposeInSession, .closeSession: true
         case .query(_, let consistency), .backup(let consistency): consistency.wantsLeader
         case .status, .members, .metrics, .bootstrap, .traceLevel, .recording, .translate, .unsupported: false
-        case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: false
+        case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .digest: false
         }
     }
 
@@ -215,7 +221,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .status, .members, .metrics, .transfer, .snapshot, .backup, .recording, .unsupported: return head
         case .traceLevel(_, let module): return head + 8 + module.utf8.count
-        case .backupChunk: return head + 40
+        case .backupChunk, .verify, .digest: return head + 40
         case .change(let changes, _): return head + 256 * changes.count
         case .bootstrap(let founders):
             return head + founders.reduce(0) { $0 + 9 + $1.addresses.reduce(0) { $0 + 2 + $1.utf8.count } }

@@ -25,6 +25,9 @@ package struct ClientResponse: Hashable, Sendable {
         /// The log's time in nanoseconds.
         case time(UInt64)
         case streamPart(RemoteStreamPart)
+        /// The entry at which the members compute their digests, and the leader's configuration.
+        indirect case verifying(LogIndex, Membership)
+        case digest(StateDigest)
     }
 
     package let kind: Kind
@@ -89,6 +92,14 @@ package struct ClientResponse: Hashable, Sendable {
 
     package var streamPart: RemoteStreamPart? {
         if case .streamPart(let part) = kind { part } else { nil }
+    }
+
+    package var verifying: (index: LogIndex, membership: Membership)? {
+        if case .verifying(let index, let membership) = kind { (index, membership) } else { nil }
+    }
+
+    package var digest: StateDigest? {
+        if case .digest(let digest) = kind { digest } else { nil }
     }
 
     /// The identity of the cluster that was formed.

@@ -37,7 +37,7 @@ final class ClientCall: @unchecked Sendable {
         places =
             switch request.kind {
             // A report costs the node about a hundred times more than a request for it costs the client.
-            case .status, .members, .metrics: max(1, connection.hub.limits.maximumInFlight / 16)
+            case .status, .members, .metrics, .digest: max(1, connection.hub.limits.maximumInFlight / 16)
             // It may wait for ever, and must not keep other requests out. Each stream has at most one.
             case .nextStreamPart: 0
             default: 1 + bytes >> 12
@@ -91,6 +91,24 @@ final class ClientCall: @unchecked Sendable {
             connection.changes[id] = { bound.value() }
         }
         return true
+    }
+
+    /// Passes on a request that only one member can answer, and its answer back. Call it on the event loop.
+    ///
+    /// This also serves a direct client, which cannot learn the addresses of followers. After an error it asks its
+    /// other endpoints.
+    func relay(_ request: ClientRequest, toMember member: NodeID) {
+        let hub = connection.hub
+        let failure = RaftError(
+            .unconfirmed, "node \(hub.service.node) cannot reach node \(member)", outcome: .rejected)
+        guard let relay = hub.relay, !connection.isFromMember else { return answer(.error(failure)) }
+        hub.tally.relayed()
+        relay.send(request, to: LeaderHint(id: member)) { [self] response in
+            guard case .error(let error) = response, error.code == .notLeader || error.code == .connectionLost else {
+                return answer(response)
+            }
+            answer(.error(failure))
+        }
     }
 
     /// Answers with an error, or with the response that `success` makes of a value.

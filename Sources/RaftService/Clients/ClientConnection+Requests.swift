@@ -106,6 +106,11 @@ extension ClientConnection {
             ) {
                 call.answer($0) { call.unread($0) }
             }
+        case .verify:
+            hub.service.requestDigests(trace: call.trace) { call.answer($0) { .verifying($0.index, $0.membership) } }
+        case .digest(let wanted):
+            guard wanted.node == hub.service.node else { return call.relay(request, toMember: wanted.node) }
+            hub.service.digest(at: wanted.index, verdict: wanted.verdict) { call.answer(.digest($0)) }
         case .traceLevel(let level, let module): call.answer(hub.setTraceLevel(level, of: module))
         case .recording(let first): call.answer(hub.recording(from: first))
         case .metrics(let format):
@@ -138,6 +143,7 @@ extension ClientRequest.Kind {
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .closeSession: .write
         case .bootstrap, .change, .transfer, .snapshot, .backup, .backupChunk, .traceLevel, .recording: .operate
+        case .verify, .digest: .operate
         }
     }
 }

@@ -8,6 +8,8 @@ package import RaftTracing
 package protocol ClientService: Sendable {
     /// The name of the state machine, as in the setting `machine.module`.
     var machineName: String { get }
+    /// The id of this node.
+    var node: NodeID { get }
 
     /// Proposes a command. If the state machine cannot decode it, it is refused before, because every node would fail
     /// to decode it.
@@ -73,6 +75,14 @@ package protocol ClientService: Sendable {
     func snapshot(
         compacting: Bool,
         completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void)
+
+    /// Has every member compute a digest of its state, at one entry.
+    func requestDigests(
+        trace: TraceContext?,
+        completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void)
+
+    /// Looks up this node's digest at such an entry, and records the result of its comparison, if there is one.
+    func digest(at index: LogIndex, verdict: DigestVerdict?, completion: @escaping @Sendable (StateDigest) -> Void)
 
     /// Takes a snapshot that can be read as a backup.
     /// - Parameter isStale: Whether the state that this node has applied is enough. Otherwise the node must be the

@@ -24,6 +24,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     }
 
     var machineName: String { json?.name ?? "" }
+    var node: NodeID { raft.host.node }
 
     func propose(
         _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
@@ -140,6 +141,19 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
     ) {
         raft.takeSnapshot(compacting: compacting, completion: completion)
+    }
+
+    func requestDigests(
+        trace: TraceContext?,
+        completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void
+    ) {
+        raft.requestDigests(trace: trace) { [raft] result in
+            raft.status { status in completion(result.map { ($0, status.membership) }) }
+        }
+    }
+
+    func digest(at index: LogIndex, verdict: DigestVerdict?, completion: @escaping @Sendable (StateDigest) -> Void) {
+        raft.digest(at: index, verdict: verdict, completion: completion)
     }
 
     func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {

@@ -13,6 +13,10 @@ enum ExitStatus: Int32 {
     case refused = 4
     /// The change may or may not have been applied.
     case unknown = 5
+    /// The states of the members are not all equal.
+    case statesDiffer = 6
+    /// No difference was found, but the state of a member was not compared.
+    case notCompared = 7
     case usage = 64
 }
 

@@ -176,6 +176,19 @@ final class FakeService: ClientService {
         completion(.failure(RaftError(.snapshotFailed, "this service takes no snapshots")))
     }
 
+    var node: NodeID { 1 }
+
+    func requestDigests(
+        trace: TraceContext?,
+        completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void
+    ) {
+        completion(.success((7, Samples.membership)))
+    }
+
+    func digest(at index: LogIndex, verdict: DigestVerdict?, completion: @escaping @Sendable (StateDigest) -> Void) {
+        completion(.value(index.rawValue))
+    }
+
     func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
         completion(
             isStale ? .failure(RaftError(.snapshotFailed, "this service takes no snapshots")) : .success(Samples.backup)

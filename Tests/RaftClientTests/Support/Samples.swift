@@ -110,6 +110,8 @@ enum Samples {
             .propose([0xAA, 0xBB], as: SessionCall(session: session, serial: 7, lowestUnanswered: 5))
         ),
         ("close-session", .close(session)),
+        ("verify", ClientRequest(.verify)),
+        ("digest-request", ClientRequest(.digest(DigestRequest(node: 3, index: 258, verdict: .differs)))),
         ("bootstrap", .bootstrap([2: ["unix:2"], 1: ["unix:1", "tcp:a:1"]])),
     ]
 
@@ -145,6 +147,10 @@ enum Samples {
         ("status", ClientResponse(.status(status))),
         ("members", ClientResponse(.members(membership))),
         ("leads", ClientResponse(.leads(3))),
+        ("verifying", ClientResponse(.verifying(258, membership))),
+        ("digest", ClientResponse(.digest(.value(0x1122_3344_5566_7788)))),
+        ("digest-pending", ClientResponse(.digest(.pending("soon")))),
+        ("digest-missing", ClientResponse(.digest(.missing("never")))),
         ("formed", ClientResponse(.formed(cluster))),
         ("backup", ClientResponse(.backup(backup))),
     ]

@@ -24,7 +24,7 @@ struct ClientFrameSource: FrameSource {
         let session = SessionID(index: LogIndex(.random(in: 1...1000, using: &random)), nonce: 1)
         let consistency = ReadConsistency(rawValue: .random(in: 1...5, using: &random))
         let last = LogID(term: Term(1), index: LogIndex(1))
-        switch Int.random(in: 0...24, using: &random) {
+        switch Int.random(in: 0...26, using: &random) {
         case 0: return .status
         case 1: return .members
         case 2: return .metrics(.prometheus)
@@ -48,6 +48,11 @@ struct ClientFrameSource: FrameSource {
         case 19: return .nextStreamPart(.random(in: 0...4, using: &random))
         case 20: return .streamProgress(.random(using: &random) ? nil : .random(in: 1...4, using: &random))
         case 21: return .closeStream(.random(in: 0...4, using: &random))
+        case 22: return .verify
+        case 23:
+            let verdict = DigestVerdict(rawValue: .random(in: 0...3, using: &random))
+            let node = NodeID(.random(in: 0...4, using: &random))
+            return .digest(DigestRequest(node: node, index: session.index, verdict: verdict))
         default: return .propose(try command(using: &random))
         }
     }

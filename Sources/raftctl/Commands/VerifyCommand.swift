@@ -1,0 +1,118 @@
+import ArgumentParser
+import RaftClient
+import RaftCore
+import RaftMembership
+
+/// The command `raftctl verify`.
+struct VerifyCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "verify", abstract: "Compares the states of all members.",
+        discussion: """
+            Each member computes a digest of its state at the same log entry, and goes on with its work meanwhile. \
+            States differ if the state machine is not deterministic, or if a database was changed from outside. The \
+            command waits 5 minutes for the digests, unless you set --timeout.
+
+            Exit codes: 0 all states are equal; 6 states differ; 7 no difference was found, but a member with a state \
+            was not compared.
+            """)
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    func run() async throws {
+        let client = try global.client()
+        let comparison = try await asking { () async throws(RaftError) in
+            try await client.verify(timeout: global.givenTimeout?.duration ?? .seconds(300))
+        }
+        await client.close()
+        switch global.output {
+        case .text: try StandardOutput.write(comparison.text)
+        case .json: try StandardOutput.write(json: comparison.json)
+        }
+        if let failure = comparison.failure { throw failure }
+    }
+}
+
+extension StateComparison {
+    /// The exit code and its message; nil if all states are equal.
+    var failure: Failure? {
+        if isVerified { return nil }
+        guard groups.count > 1 else {
+            return Failure(.notCompared, "no difference was found, but these were not compared: \(named(missing))")
+        }
+        guard majority != nil else {
+            let groups = groups.map(named).joined(separator: "; ")
+            return Failure(.statesDiffer, "the states differ at entry \(index), and none has a majority: \(groups)")
+        }
+        return Failure(.statesDiffer, "the state at entry \(index) differs from the majority's on \(named(differing))")
+    }
+
+    var text: String {
+        var table = TextTable("NODE", "DIGEST", "RESULT")
+        for member in members {
+            let reason = member.reason.map { ": \($0)" } ?? ""
+            table.add(["\(member.id)", member.digestText ?? "-", result(of: member) + reason])
+        }
+        return table.text + advice
+    }
+
+    var json: JSON {
+        let list = members.map { member -> JSON in
+            [
+                "id": member.id.rawValue, "digest": member.digestText, "result": result(of: member),
+                "reason": member.reason,
+            ]
+        }
+        return [
+            "index": index.rawValue, "result": isVerified ? "equal" : groups.count > 1 ? "different" : "incomplete",
+            "members": list, "groups": groups.map { $0.map(\.rawValue) }, "majority": majority?.map(\.rawValue),
+            "differing": differing.map(\.rawValue),
+        ]
+    }
+
+    private func result(of member: Member) -> String {
+        guard let group = groups.firstIndex(where: { $0.contains(member.id) }) else { return "not compared" }
+        if groups.count > 1, majority == nil { return "group \(group + 1)" }
+        if differing.contains(member.id) { return "differs" }
+        return groups[group].count > 1 || isVerified ? "equal" : "alone"
+    }
+
+    private var advice: String {
+        if isVerified { return "all states are equal at entry \(index)\n" }
+        guard groups.count > 1 else { return "" }
+        guard let source = majority?.first(where: { membership.isVoter($0) }) else {
+            return """
+
+                No state has a majority of the voters, so any of them may be the right one. Replace none yet.
+                See “States that differ” in the guide “Emergencies”.
+
+                """
+        }
+        var text = "\nKeep a copy of what you remove: it shows the cause. If the state machine is not deterministic, "
+        text += "correct it first.\n"
+        for node in differing {
+            text += """
+
+                To replace the state of node \(node):
+                  1. raftctl transfer-leader \(source)
+                  2. raftctl compact
+                  3. Stop node \(node). Move away its data directory, and the database of its state machine if it has \
+                one. Keep its mark.
+                  4. Start node \(node), and wait until raftctl member list shows it as a learner.
+
+                """
+            if membership.isVoter(node) { text += "  5. raftctl member promote \(node)\n" }
+        }
+        return text + "\nReplace one node at a time, and run raftctl verify after each.\n"
+    }
+
+    private func named(_ nodes: [NodeID]) -> String {
+        (nodes.count == 1 ? "node " : "nodes ") + nodes.map(\.description).joined(separator: ", ")
+    }
+}
+
+extension StateComparison.Member {
+    /// The digest as 16 hexadecimal digits. As a number of JSON it would lose digits in many programs.
+    fileprivate var digestText: String? {
+        digest.map { String((String(repeating: "0", count: 15) + String($0, radix: 16)).suffix(16)) }
+    }
+}

@@ -1,0 +1,219 @@
+import ArgumentParser
+import FoundationEssentials
+import RaftClient
+import RaftService
+import TestHelpers
+import Testing
+
+@testable import raftctl
+
+/// A state machine with the usual mistake: it stores the time of its own host.
+private struct ClockReader: StateMachine, Codable {
+    private var times: [Duration] = []
+
+    mutating func apply(_ command: Int) -> Int {
+        times.append(ContinuousClock().systemEpoch.duration(to: .now))
+        return command
+    }
+}
+
+/// A state machine in memory that adds numbers. One that starts with another total differs from the others.
+private struct Total: StateMachine, Codable {
+    var total = 0
+
+    mutating func apply(_ amount: Int) -> Int {
+        total += amount
+        return total
+    }
+}
+
+/// Three embedded nodes, of which node 1 leads at first. Clients use only the address of node 2.
+private final class Trio<Machine: StateMachine> {
+    private let directory: TemporaryDirectory
+    private(set) var nodes: [NodeID: Raft<Machine>] = [:]
+    private(set) var events: [NodeID: MemorySink] = [:]
+    let client: RaftClient
+
+    init(_ machine: (NodeID) -> Machine) async throws {
+        directory = try TemporaryDirectory()
+        client = RaftClient(endpoints: [try RaftAddress(directory.socket("admin"))], timeout: .seconds(30))
+        for id: NodeID in [1, 2, 3] { try await start(id, machine(id)) }
+        for node in nodes.values { try await node.wait(for: .voters([1, 2, 3])) }
+        if try await self[1].waitForLeader() != 1 { _ = try await client.transferLeadership(to: 1) }
+    }
+
+    var endpoint: String { directory.socket("admin") }
+
+    subscript(id: NodeID) -> Raft<Machine> {
+        guard let node = nodes[id] else { preconditionFailure("node \(id) was never started") }
+        return node
+    }
+
+    func start(_ id: NodeID, _ machine: Machine) async throws {
+        var options = RaftOptions()
+        // Long enough for a busy host, and short enough to form a cluster quickly.
+        options.electionTimeout = .milliseconds(400) ... .milliseconds(600)
+        let sink = MemorySink()
+        events[id] = sink
+        nodes[id] = try await Raft.start(
+            machine, as: id, storage: .lmdb(at: "\(directory.path)/\(id)"),
+            transport: .unix(listeningOn: directory.socket("\(id)")), options: options,
+            tracer: RaftTracer(sink: sink, level: .info))
+        let members = Dictionary(uniqueKeysWithValues: [1, 2, 3].map { (NodeID($0), directory.socket("\($0)")) })
+        _ = Running(RaftService(self[id], bootstrap: members, admin: id == 2 ? endpoint : nil))
+    }
+
+    /// Runs a command of raftctl.
+    func run(_ arguments: [String]) async throws {
+        let parsed = try Raftctl.parseAsRoot(arguments + ["--endpoint", endpoint, "--timeout", "30s"])
+        var command = try #require(parsed as? any AsyncParsableCommand)
+        try await command.run()
+    }
+
+    /// Carries out the steps that `raftctl verify` prints for a node.
+    func followAdvice(of comparison: StateComparison, for id: NodeID, with machine: Machine) async throws {
+        for line in comparison.text.split(separator: "\n") where line.hasPrefix("  ") {
+            let words = line.split(separator: " ").dropFirst().map(String.init)
+            switch words[0] {
+            case "raftctl": try await run(Array(words.dropFirst()))
+            case "Stop":
+                await self[id].shutdown()
+                try FileManager.default.removeItem(atPath: "\(directory.path)/\(id)")
+            default:
+                try await start(id, machine)
+                try await self[id].wait(for: .role(.learner))
+            }
+        }
+    }
+
+    /// Returns the nodes whose metric shows a difference.
+    func alarms() async -> [NodeID] {
+        var found: [NodeID] = []
+        for id: NodeID in [1, 2, 3] where await self[id].metrics().stateDiffers { found.append(id) }
+        return found
+    }
+
+    func stop() async {
+        await client.close()
+        for node in nodes.values { await node.shutdown() }
+    }
+}
+
+@Suite("Comparing the states of members", .timeLimit(.minutes(1)))
+struct VerifyTests {
+    @Test("One changed value in one database is found and reported, and the printed steps replace it (C16)")
+    func changedValue() async throws {
+        let disk = ListDisk()
+        let trio = try await Trio { StoredList($0 == 3 ? disk : ListDisk()) }
+        for number in 1...3 { _ = try await trio[1].propose(number) }
+        try await trio.run(["verify"])
+
+        disk.change { $0.committed.numbers[1] = 9 }
+        let failure = await #expect(throws: Failure.self) { try await trio.run(["verify", "--output", "json"]) }
+        #expect(failure?.status == .statesDiffer && failure?.message.hasSuffix("on node 3") == true)
+        #expect(await trio.alarms() == [3])
+        #expect(trio.events.filter { !$1.events(of: .stateDiffers).isEmpty }.map(\.key) == [3])
+
+        let fresh = ListDisk()
+        try await trio.followAdvice(of: trio.client.verify(), for: 3, with: StoredList(fresh))
+        let after = try await trio.client.verify()
+        #expect(after.isVerified && after.membership.voters == [1, 2, 3] && fresh.numbers == [1, 2, 3])
+        await trio.stop()
+    }
+
+    @Test("The printed steps also replace the state in the memory of a leader (C16)")
+    func differingLeader() async throws {
+        let trio = try await Trio { Total(total: $0 == 1 ? 100 : 0) }
+        _ = try await trio[1].propose(5)
+        let comparison = try await trio.client.verify()
+        #expect(comparison.differing == [1] && comparison.majority == [2, 3])
+        // The state comes from the majority, and not from the log.
+        try await trio.followAdvice(of: comparison, for: 1, with: Total(total: 100))
+        #expect(try await trio.client.verify().isVerified)
+        await trio.stop()
+    }
+
+    @Test("A state machine that reads the clock is found, and without a majority nothing is to be replaced (C16)")
+    func clock() async throws {
+        let trio = try await Trio { _ in ClockReader() }
+        #expect(try await trio.client.verify().isVerified)
+        _ = try await trio[1].propose(1)
+        let comparison = try await trio.client.verify()
+        #expect(comparison.groups == [[1], [2], [3]] && comparison.majority == nil && comparison.differing.isEmpty)
+        #expect(comparison.failure?.status == .statesDiffer)
+        #expect(comparison.text.contains("group 3") && !comparison.text.contains("raftctl"))
+        #expect(await trio.alarms() == [1, 2, 3])
+        #expect(try await trio.client.metrics().contains("\nraft_state_differs 1"))
+        await trio.stop()
+    }
+
+    @Test("Equal states are found equal while commands arrive (C16)")
+    func load() async throws {
+        let trio = try await Trio { _ in StoredList() }
+        try await withThrowingDiscardingTaskGroup { group in
+            for node in trio.nodes.values {
+                group.addTask { while !Task.isCancelled { _ = try await node.propose(batch: [1, 2, 3]) } }
+            }
+            defer { group.cancelAll() }
+            var digests: Set<UInt64?> = []
+            while digests.count < (isProving ? 100 : 5) {
+                let comparison = try await trio.client.verify()
+                try #require(comparison.isVerified, "\(comparison.text)")
+                digests.insert(comparison.members[0].digest)
+            }
+        }
+        await trio.stop()
+    }
+
+    @Test("A member that has halted, is down, or has skipped the entry is not compared (C16)")
+    func notCompared() async throws {
+        let disk = ListDisk()
+        let trio = try await Trio { StoredList($0 == 3 ? disk : ListDisk()) }
+        disk.fail(.apply, with: Tally.Broken())
+        _ = try await trio[1].propose(1)
+        let halted = try await trio.client.verify()
+        #expect(halted.groups == [[1, 2]] && halted.missing == [3] && halted.failure?.status == .notCompared)
+        #expect(halted.text.contains("not compared: its state machine has halted before entry"))
+
+        await trio[3].shutdown()
+        var options = RaftClientOptions()
+        (options.timeout, options.retries) = (.seconds(30), false)
+        let impatient = RaftClient(endpoints: [try RaftAddress(trio.endpoint)], options: options)
+        let down = try await impatient.verify()
+        await impatient.close()
+        #expect(down.missing == [3] && down.text.contains("node 2 cannot reach node 3"), "\(down.text)")
+
+        for node in [trio[1], trio[2]] {
+            let isCompacted = try await eventually { try await node.compact() >= down.index }
+            try #require(isCompacted)
+        }
+        try await trio.start(3, StoredList())
+        try await trio[3].wait(for: .applied(down.index))
+        let skipped = await withCheckedContinuation { continuation in
+            trio[3].digest(at: down.index) { continuation.resume(returning: $0) }
+        }
+        #expect("\(skipped)".contains("missing(\"it has skipped the entry with a snapshot"))
+        #expect(await trio.alarms().isEmpty)
+        await trio.stop()
+    }
+
+    /// In `roles`, `v` is a voter, `l` a learner and `w` a witness. A digest of 0 stands for a member without one.
+    @Test(
+        "A majority is one of all voters that have a state (C16)",
+        arguments: [
+            ("vvw", [1, 1], [1, 2], 2, true), ("vvw", [1, 2], nil, 2, false), ("vvv", [1, 0, 0], nil, 0, false),
+            ("vv", [0, 0], nil, 0, false), ("vvvvv", [1, 1, 2, 0, 0], nil, 3, false),
+            ("vvvll", [1, 2, 2, 1, 1], [2, 3], 5, false),
+        ] as [(String, [UInt64], [NodeID]?, Int, Bool)])
+    func majority(roles: String, digests: [UInt64], majority: [NodeID]?, told: Int, isVerified: Bool) throws {
+        let nodes = zip((1...).lazy.map { NodeID($0) }, roles)
+        let membership = try Membership(
+            members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
+            voters: nodes.filter { $1 != "l" }.map(\.0))
+        let answers = zip(nodes, digests).map { ($0.0, $1 == 0 ? StateDigest.pending("it is slow") : .value($1)) }
+        let comparison = StateComparison(
+            index: 7, membership: membership, digests: Dictionary(uniqueKeysWithValues: answers))
+        #expect(comparison.majority == majority && comparison.isVerified == isVerified)
+        #expect(comparison.verdicts.count == told)
+    }
+}
