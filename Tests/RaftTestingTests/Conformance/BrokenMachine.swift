@@ -11,6 +11,7 @@ enum MachineFault: String, CaseIterable, Sendable {
     case answersByTurns, askingCounts, askingChangesOutputs, queryDecodesByTurns
     case viewInHashOrder, viewByTurns, snapshotOfSome, liveView
     case restoreForgets, restoreAdds, outputOutsideSnapshot, restoresOriginals
+    case digestInHashOrder, digestCountsCommands
     case restoresToTheEnd, ignoresRest, swallowsErrors, restoreByTurns
 }
 
@@ -104,6 +105,13 @@ struct TallyMachine: StateMachine {
     private struct View: SnapshotView {
         let totals: [UInt8: Int]
         let live: Box?
+        let applied: Int
+
+        func writeForDigest(to sink: SnapshotSink) throws {
+            try write(to: sink)
+            if fault == .digestInHashOrder { try sink.write(Array(totals.keys)) }
+            if fault == .digestCountsCommands { try sink.write(applied) }
+        }
 
         func write(to sink: SnapshotSink) throws {
             let totals = live.map { box in box.totals.withLock { $0 } } ?? totals
@@ -119,7 +127,8 @@ struct TallyMachine: StateMachine {
     func snapshot() -> (any SnapshotView)? {
         if Self.fault == .snapshotOfSome, totals.count > 5 { return nil }
         return View(
-            totals: Self.isBoxed ? box.totals.withLock { $0 } : totals, live: Self.fault == .liveView ? box : nil)
+            totals: Self.isBoxed ? box.totals.withLock { $0 } : totals, live: Self.fault == .liveView ? box : nil,
+            applied: applied)
     }
 
     mutating func restore(from source: SnapshotSource) throws {

@@ -34,6 +34,8 @@ struct BrokenMachineTests {
         (.restoreAdds, .restoring),
         (.outputOutsideSnapshot, .restoring),
         (.restoresOriginals, .restoring),
+        (.digestInHashOrder, .equalDigests),
+        (.digestCountsCommands, .equalDigests),
         (.restoresToTheEnd, .damagedViews),
         (.ignoresRest, .damagedViews),
         (.swallowsErrors, .damagedViews),
@@ -99,6 +101,13 @@ struct BrokenMachineTests {
         #expect(report.failures.map(\.property) == [.equalOutputs], "\(report)")
         #expect(report.failures.first?.message.contains("the order of a dictionary or a set") == true)
         #expect(report.skipped.last == "damaged-views: this needs equal-outputs, which is broken")
+    }
+
+    @Test("For a stored state machine the report names the right suite")
+    func stored() async throws {
+        let report = await StateMachineConformance(make: { StoredList() }, command: { _ in 1 }, state: { _ in 0 })
+            .check()
+        #expect(report.failures.map { $0.message.hasSuffix("StoredMachineConformance") } == [true], "\(report)")
     }
 
     /// Fails when it applies its third command.

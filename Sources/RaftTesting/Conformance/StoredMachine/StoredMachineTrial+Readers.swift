@@ -59,6 +59,7 @@ extension StoredMachineTrial {
             block { rounds.value > round }
             if let problem = problem.value { throw failure(problem) }
         }
+        try requireWholeCommits()
         for position in batches(to: end) {
             try replica.commit(through: position)
             if random.chance(300) { try replica.sync() }

@@ -58,7 +58,7 @@ extension StoredMachineTrial {
     }
 
     func temporaryMachine() throws {
-        let original = try open(at: end / 2)
+        let original = try open(at: (end + 1) / 2)
         try useTemporary(of: original.machine, in: original.directory)
         try original.requireLastCommit()
         original.close()

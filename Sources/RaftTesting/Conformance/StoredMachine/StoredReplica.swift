@@ -196,13 +196,17 @@ final class StoredReplica<Machine: StoredStateMachine> {
     // MARK: Comparing
 
     func visibleState() throws -> VisibleState {
-        let timer = machine.nextTimer.map { "\((try? Machine.encoded($0.command)) ?? []) at \($0.deadline)" }
+        let timer = machine.nextTimer
         guard Machine.usesTime || timer == nil else {
             throw trial.failure("the state machine has a timer, which never runs: add `static let usesTime = true`")
         }
         let view = try view()
         let digest = try call("writeForDigest") { try view.bytesForDigest(version: trial.version(at: committed)) }
-        return VisibleState(reads: trial.suite.reads(of: machine), timer: timer ?? "none", digest: digest)
+        let next = ReadResult {
+            guard let timer else { return ("none", "none") }
+            return ("\(try Machine.encoded(timer.command)) \(timer.deadline)", "\(timer.command) at \(timer.deadline)")
+        }
+        return VisibleState(reads: trial.suite.reads(of: machine), timer: next, digest: digest)
     }
 
     /// Checks that the state is that of the first run at the position of the last commit.

@@ -5,7 +5,7 @@ struct VisibleState: Sendable {
     /// The state that a reader sees, and then the answer to each query.
     var reads: [ReadResult]
     /// The deadline and the encoded command of the next timer.
-    var timer: String
+    var timer: ReadResult
     var digest: [UInt8]
 
     /// Returns the first difference in words; nil if there is none.

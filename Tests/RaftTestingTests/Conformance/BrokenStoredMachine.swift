@@ -1,0 +1,295 @@
+import Glibc
+import RaftCore
+import RaftMembership
+import Synchronization
+
+/// A mistake in a stored state machine.
+enum StoredFault: String, CaseIterable, Sendable {
+    case throwsAnything, losesFirstCommand, noSnapshots, readsFail, randomDigest, randomAnswer
+    case outputByBatch, digestByBatch, timerByBatch, refusedCounts
+    case keepsDeletedRecords, truncatesKeys, openForgetsTimer, closeCommits
+    case rollbackKeepsState, rollbackKeepsTimer, rollbackKeepsMigration
+    case installKeepsRecords, installForgetsTimer, installChangesDigest, installIgnoresEnd
+    case installsBeforeEnd, installSwallowsErrors, lazyView, installChangesViews
+    case readerSeesTransaction, answerSeesTransaction, installClearsFirst, commitInTwoSteps
+    case liveReader, commitWaitsForReaders
+    case temporaryHasState, temporaryChangesOriginal, temporaryStays, temporaryFindsLeftovers
+    case readsAfterClose, closeEmptiesReaders
+    case renamesUnsynced, writesInPlace, recordsAfterState, syncDoesNothing, syncsOnlyOwnCommits
+    case fullIsIOError, fullIsRefusal, showsUnwritten, syncIgnoresErrors, stuckTimer
+}
+
+/// Accounts in a file, with a timer and two versions. It has every property, except for the mistake that is set.
+final class FileAccounts: StoredStateMachine {
+    enum Command: Codable, Sendable {
+        /// Starts the timer. Is refused if the balance would be negative. For the second account that also undoes the
+        /// transaction, as some errors of SQLite do.
+        case add(account: Int, amount: Int)
+        /// Adds 1 to the first account, a second after the timer was started.
+        case payInterest
+    }
+
+    struct Accounts: Codable, Sendable {
+        var balances = [0, 0]
+        var deadline: Duration?
+        /// A part of the digest that readers do not see.
+        var hidden = 0
+    }
+
+    struct Reader {
+        let balances: () -> [Int]
+    }
+
+    struct Failure: Error {}
+
+    private struct Content: Codable, Sendable {
+        var accounts = Accounts()
+        var records: [Int64: [UInt8]] = [:]
+    }
+
+    private struct State {
+        var committed = Content()
+        var working = Accounts()
+        /// A copy of `working.deadline`, as a database keeps it in memory.
+        var timer: Duration?
+        var time = Duration.zero
+        var isMigrated = false
+        var commandsInBatch = 0
+        var isOpen = false
+        var hasApplied = false
+        var hasWritten = false
+        var installs = 0
+        var openReaders = 0
+        var reads = 0
+        /// Whether another thread has read before the first entry. In the suite, that one reads all the time.
+        var isWatched = false
+    }
+
+    static let usesTime = true
+    /// Version 2 has a third account.
+    static let version = 2
+
+    private let file: AtomicFile
+    private let fault: StoredFault?
+    private let isTemporary: Bool
+    private let writer = pthread_self()
+    private let state = Mutex(State())
+    private var now: State { state.withLock { $0 } }
+
+    init(at path: String, _ fault: StoredFault? = nil, isTemporary: Bool = false) {
+        file = AtomicFile(path)
+        self.fault = fault
+        self.isTemporary = isTemporary
+    }
+
+    func open() throws -> [StateRecord] {
+        let content = try file.read(Content.self) ?? Content()
+        show(content)
+        state.withLock { state in
+            state.isOpen = true
+            if fault == .openForgetsTimer { state.timer = nil }
+        }
+        return content.records.map { StateRecord(key: $0.key, value: $0.value) }
+    }
+
+    func close() {
+        if fault == .closeCommits { try? commit([]) }
+        state.withLock { $0.isOpen = fault == .readsAfterClose }
+        if isTemporary, fault != .temporaryStays { file.remove() }
+    }
+
+    func makeTemporary() throws -> FileAccounts {
+        if fault == .temporaryChangesOriginal { try file.replace(with: Content()) }
+        let temporary = FileAccounts(at: file.path + ".temporary", fault, isTemporary: true)
+        if fault != .temporaryFindsLeftovers { temporary.file.remove() }
+        if fault == .temporaryHasState { try temporary.file.replace(with: Content(accounts: now.working)) }
+        return temporary
+    }
+
+    // MARK: Transactions
+
+    static func version(of command: Command) -> Int {
+        if case .add(account: 2, _) = command { 2 } else { 1 }
+    }
+
+    func advance(to entry: EntryPosition) {
+        state.withLock { state in
+            (state.time, state.hasApplied) = (entry.time, true)
+            guard entry.version == 2, !state.isMigrated else { return }
+            state.working.balances.append(0)
+            state.isMigrated = true
+        }
+    }
+
+    func apply(_ command: Command) throws -> Int {
+        if fault == .fullIsRefusal, (try? AtomicFile(file.path + ".new").overwrite(with: 0)) == nil {
+            throw CommandRefused("the disk is full")
+        }
+        return try state.withLock { state in
+            defer { state.timer = state.working.deadline }
+            state.commandsInBatch += 1
+            guard case .add(let account, let amount) = command else {
+                guard let deadline = state.working.deadline, deadline <= state.time else { return 0 }
+                state.working.balances[0] += 1
+                if fault != .stuckTimer { state.working.deadline = nil }
+                return 1
+            }
+            guard state.working.balances.indices ~= account, state.working.balances[account] + amount >= 0 else {
+                if fault == .losesFirstCommand || account == 1 && state.commandsInBatch > 1 {
+                    state.working = Accounts()
+                    throw TransactionLost()
+                }
+                if fault == .refusedCounts { state.working.hidden += 1 }
+                throw fault == .throwsAnything ? Failure() : CommandRefused("the balance is too low")
+            }
+            state.working.balances[account] += amount
+            state.working.deadline = state.working.deadline ?? state.time + .seconds(1)
+            return state.working.balances[account] + (fault == .outputByBatch ? state.commandsInBatch : 0)
+        }
+    }
+
+    var nextTimer: CommandTimer<Command>? { now.timer.map { CommandTimer(at: $0, .payInterest) } }
+
+    func commit(_ changes: [StateRecord]) throws {
+        let before = now
+        var content = Content(accounts: before.working, records: before.committed.records)
+        if fault == .digestByBatch { content.accounts.hidden += 1 }
+        if fault == .commitWaitsForReaders, before.openReaders > 0 { block(atMost: .seconds(5)) { false } }
+        if fault == .commitInTwoSteps, before.isWatched {
+            state.withLock { $0.committed.accounts.balances = [] }
+            let reads = now.reads
+            block(atMost: .seconds(30)) { now.reads > reads + 3 }
+        }
+        if fault == .recordsAfterState { try file.replace(with: content) }
+        try store(content, with: changes)
+        if fault == .timerByBatch, before.commandsInBatch > 1 { state.withLock { $0.timer = .zero } }
+    }
+
+    func rollback() {
+        let before = now
+        show(before.committed)
+        state.withLock { state in
+            if fault == .rollbackKeepsState { state.working = before.working }
+            if fault == .rollbackKeepsTimer { state.timer = before.timer }
+            if fault == .rollbackKeepsMigration { state.isMigrated = before.isMigrated }
+        }
+    }
+
+    func sync() throws {
+        if fault == .syncDoesNothing || fault == .syncsOnlyOwnCommits && !now.hasWritten { return }
+        do { try file.sync() } catch  where fault == .syncIgnoresErrors {}
+    }
+
+    private func store(_ content: Content, with changes: [StateRecord]) throws {
+        var content = content
+        for change in changes {
+            let key = fault == .truncatesKeys ? Int64(Int32(truncatingIfNeeded: change.key)) : change.key
+            content.records[key] = change.value.isEmpty && fault != .keepsDeletedRecords ? nil : change.value
+        }
+        if fault == .showsUnwritten { show(content) }
+        do {
+            if fault == .writesInPlace {
+                try file.overwrite(with: content)
+            } else {
+                try file.replace(with: content, syncsContent: fault != .renamesUnsynced)
+            }
+        } catch  where fault == .fullIsIOError {
+            throw StorageError(.io, "\(error)")
+        }
+        show(content)
+        state.withLock { $0.hasWritten = true }
+    }
+
+    /// Makes `content` the last commit, and begins the next transaction.
+    private func show(_ content: Content) {
+        state.withLock { state in
+            (state.committed, state.working, state.timer) = (content, content.accounts, content.accounts.deadline)
+            (state.isMigrated, state.commandsInBatch) = (content.accounts.balances.count > 2, 0)
+        }
+    }
+
+    private func block(atMost time: Duration, until condition: () -> Bool) {
+        let limit = ContinuousClock.now + time
+        while !condition(), .now < limit { usleep(100) }
+    }
+
+    // MARK: Reading
+
+    func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {
+        let first = state.withLock { state in
+            state.openReaders += 1
+            state.reads += 1
+            if !state.hasApplied, pthread_self() != writer { state.isWatched = true }
+            return state
+        }
+        defer { state.withLock { $0.openReaders -= 1 } }
+        guard first.isOpen, fault != .readsFail else { throw Failure() }
+        return try body(
+            Reader { [self] in
+                switch fault {
+                case .readerSeesTransaction: first.working.balances
+                case .liveReader: now.committed.accounts.balances
+                case .closeEmptiesReaders where !now.isOpen: []
+                default: first.committed.accounts.balances
+                }
+            })
+    }
+
+    /// Returns the sum of the first accounts.
+    func answer(_ count: Int) throws -> Int {
+        if fault == .randomAnswer { return .random(in: 0...Int.max) }
+        let balances = fault == .answerSeesTransaction ? now.working.balances : try withReader { $0.balances() }
+        return balances.prefix(count).reduce(0, +)
+    }
+
+    // MARK: Snapshots: number of accounts, deadline, hidden number, balances, and one last byte
+
+    private struct View: SnapshotView {
+        let accounts: @Sendable () -> Accounts
+
+        func write(to sink: SnapshotSink) throws {
+            let accounts = accounts()
+            let deadline = accounts.deadline.map { Int($0.attoseconds / 1_000_000_000_000_000) } ?? -1
+            for number in [accounts.balances.count, deadline, accounts.hidden] + accounts.balances {
+                try sink.write(number)
+            }
+            try sink.write(UInt8(0))
+        }
+    }
+
+    func snapshot() -> (any SnapshotView)? {
+        let first = now
+        guard fault != .noSnapshots else { return nil }
+        return View { [self] in
+            switch fault {
+            case .randomDigest: Accounts(hidden: .random(in: 0...Int.max))
+            case .lazyView: now.committed.accounts
+            case .installChangesViews where now.installs > first.installs: now.committed.accounts
+            default: first.committed.accounts
+            }
+        }
+    }
+
+    func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+        let before = now.committed
+        if fault == .installClearsFirst { show(Content()) }
+        var content = Content(records: fault == .installKeepsRecords ? before.records : [:])
+        do {
+            let (count, deadline, hidden): (Int, Int, Int) = try (source.read(), source.read(), source.read())
+            content.accounts = Accounts(
+                balances: try (0..<count).map { _ in try source.read() },
+                deadline: deadline < 0 ? nil : .milliseconds(deadline),
+                hidden: hidden + (fault == .installChangesDigest ? 1 : 0))
+            if fault == .installsBeforeEnd { try store(content, with: records) }
+            if fault != .installIgnoresEnd { _ = try source.read(UInt8.self) }
+            try store(content, with: records)
+        } catch {
+            if fault == .installClearsFirst { show(before) }
+            guard fault == .installSwallowsErrors else { throw error }
+        }
+        state.withLock { state in
+            state.installs += 1
+            if fault == .installForgetsTimer { state.timer = nil }
+        }
+    }
+}

@@ -1,0 +1,109 @@
+import RaftCore
+import RaftCrashRecorder
+import RaftTesting
+import TestHelpers
+import Testing
+
+@Suite("The conformance suite of stored state machines")
+struct BrokenStoredMachineTests {
+    /// Each mistake, the property that it breaks, and a part of the message.
+    static let table: [(StoredFault, ConformanceProperty, String)] = [
+        (.throwsAnything, .transactions, "`apply` threw"),
+        (.losesFirstCommand, .transactions, "TransactionLost"),
+        (.noSnapshots, .transactions, "`snapshot` returned nil"),
+        (.readsFail, .transactions, "reading the state gave the error"),
+        (.randomDigest, .equalRuns, "`writeForDigest`"),
+        (.randomAnswer, .equalRuns, "the answer to query 1"),
+        (.outputByBatch, .batchSizes, "the command gave"),
+        (.digestByBatch, .batchSizes, "`writeForDigest`"),
+        (.timerByBatch, .batchSizes, "the timer is"),
+        (.refusedCounts, .refusedChangesNothing, "was refused"),
+        (.keepsDeletedRecords, .stateRecords, "returned 0 bytes"),
+        (.truncatesKeys, .stateRecords, "returned nothing"),
+        (.openForgetsTimer, .reopening, "the timer is none"),
+        (.closeCommits, .reopening, "after entry"),
+        (.rollbackKeepsState, .rollingBack, ""),
+        (.rollbackKeepsTimer, .rollingBack, "the timer is"),
+        (.rollbackKeepsMigration, .rollingBack, ""),
+        (.installKeepsRecords, .installing, "for the record"),
+        (.installForgetsTimer, .installing, "the timer is none"),
+        (.installChangesDigest, .installing, "`writeForDigest`"),
+        (.installIgnoresEnd, .installing, "without the last 1 bytes"),
+        (.installsBeforeEnd, .failedInstall, ""),
+        (.installSwallowsErrors, .failedInstall, "`install` returned"),
+        (.lazyView, .viewsStay, "the digest of a view has changed"),
+        (.installChangesViews, .viewsStay, "the digest of a view has changed"),
+        (.readerSeesTransaction, .readersSeeCommits, "the state is"),
+        (.answerSeesTransaction, .readersSeeCommits, "the answer to query"),
+        (.installClearsFirst, .readersSeeCommits, "the state is [0, 0]"),
+        (.commitInTwoSteps, .readersSeeCommits, "which no commit has"),
+        (.liveReader, .readersStay, "the reader saw"),
+        (.commitWaitsForReaders, .readersStay, "did not end"),
+        (.temporaryHasState, .temporaryMachine, "after entry 0"),
+        (.temporaryChangesOriginal, .temporaryMachine, "returned nothing"),
+        (.temporaryStays, .temporaryMachine, "accounts.temporary is left"),
+        (.temporaryFindsLeftovers, .temporaryMachine, "has records"),
+        (.readsAfterClose, .closingInUse, "did not throw"),
+        (.closeEmptiesReaders, .closingInUse, "and then []"),
+        (.renamesUnsynced, .powerCuts, "power lost"),
+        (.writesInPlace, .powerCuts, "killed"),
+        (.recordsAfterState, .powerCuts, "the records are those of entry"),
+        (.syncDoesNothing, .powerCuts, "was synced"),
+        (.syncsOnlyOwnCommits, .syncAfterKill, "the state went back"),
+        (.fullIsIOError, .stateOnFullDisk, "expected the code `full`"),
+        (.fullIsRefusal, .stateOnFullDisk, "the disk is full"),
+        (.showsUnwritten, .stateOnFullDisk, ""),
+        (.syncIgnoresErrors, .stateOnFailingDisk, "the sync returned"),
+        (.stuckTimer, .timersMoveOn, "100 commands"),
+    ]
+
+    private static func suite(_ fault: StoredFault? = nil) -> StoredMachineConformance<FileAccounts> {
+        var options = StoredMachineConformanceOptions()
+        options.commands = 16
+        options.recorder = .systemCalls
+        if fault == .commitWaitsForReaders { options.timeout = .milliseconds(500) }
+        return StoredMachineConformance(
+            options: options, make: { FileAccounts(at: $0 + "/accounts", fault) },
+            command: { random in .add(account: random.index(below: 3), amount: .random(in: -6...9, using: &random)) },
+            queries: [1, 3], state: { $0.balances() })
+    }
+
+    @Test("A correct state machine conforms, and every property is checked (C5, C13, C14)")
+    func conforms() async throws {
+        for seed in 1...(isProving ? 20 : 1) as ClosedRange<UInt64> {
+            var suite = Self.suite()
+            suite.options.seed = seed
+            let report = await suite.check()
+            #expect(report.outcomes.allSatisfy { $0.outcome == .held }, "\(report)")
+        }
+    }
+
+    @Test("The report names the property that a mistake breaks", arguments: table)
+    func broken(fault: StoredFault, property: ConformanceProperty, message: String) async throws {
+        let report = await Self.suite(fault).check(only: [property.name])
+        let failure = try #require(report.failures.first, "\(report)")
+        #expect(message.isEmpty || failure.message.contains(message), "\(failure)")
+        #expect(!failure.message.contains("unexpected error"), "\(failure)")
+    }
+
+    @Test("The table has every mistake, and every property but those of the codec")
+    func completeness() {
+        #expect(Set(Self.table.map(\.0)) == Set(StoredFault.allCases))
+        #expect(Set(Self.suite().properties).subtracting(Self.table.map(\.1)) == [.commandCodec, .decoding])
+    }
+
+    @Test("A failure has a short history")
+    func shortHistory() async throws {
+        let report = await Self.suite(.rollbackKeepsTimer).check(only: ["rollback"])
+        let history = try #require(report.failures.first?.history)
+        #expect(history.last == "roll back" && history.count { $0.hasPrefix("apply add") } == 1, "\(report)")
+    }
+
+    @Test("Without a recorder, crashes and faults are skipped")
+    func withoutRecorder() async throws {
+        var suite = Self.suite()
+        suite.options.recorder = nil
+        let report = await suite.check()
+        #expect(report.isConforming && report.skipped.count == 4, "\(report)")
+    }
+}
