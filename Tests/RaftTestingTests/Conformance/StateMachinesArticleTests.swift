@@ -1,4 +1,5 @@
 import RaftCore
+import RaftCrashRecorder
 import RaftMembership
 import RaftTesting
 import Synchronization
@@ -86,6 +87,93 @@ struct StateMachinesArticleTests {
         }
     }
 
+    final class Till: StoredStateMachine {
+        private struct Content: Codable {
+            var cents = 0
+            var records: [Int64: [UInt8]] = [:]
+        }
+
+        private struct View: SnapshotView {
+            let cents: Int
+            func write(to sink: SnapshotSink) throws { try sink.encode(cents) }
+        }
+
+        private let file: AtomicFile
+        private let isTemporary: Bool
+        /// The last commit, which readers see. Nil while the file is not open.
+        private let committed = Mutex<Content?>(nil)
+        /// The open transaction.
+        private let added = Mutex(0)
+
+        init(at path: String, isTemporary: Bool = false) {
+            file = AtomicFile(path)
+            self.isTemporary = isTemporary
+        }
+
+        func open() throws -> [StateRecord] {
+            let content = try file.read(Content.self) ?? Content()
+            committed.withLock { $0 = content }
+            return content.records.map { StateRecord(key: $0.key, value: $0.value) }
+        }
+
+        func apply(_ amount: Int32) throws -> Int {
+            let cents = try lastCommit().cents + added.withLock { $0 } + Int(amount)
+            guard cents >= 0 else { throw CommandRefused("the till does not have enough money") }
+            added.withLock { $0 += Int(amount) }
+            return cents
+        }
+
+        func commit(_ changes: [StateRecord]) throws {
+            var content = try lastCommit()
+            content.cents += added.withLock { $0 }
+            try store(content, with: changes)
+        }
+
+        func rollback() { added.withLock { $0 = 0 } }
+        func sync() throws { try file.sync() }
+
+        func withReader<Value>(_ body: (Int) throws -> Value) throws -> Value { try body(lastCommit().cents) }
+        func snapshot() throws -> (any SnapshotView)? { View(cents: try lastCommit().cents) }
+
+        func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+            try store(Content(cents: source.decode()), with: records)
+        }
+
+        func makeTemporary() -> Till {
+            let temporary = Till(at: file.path + ".temporary", isTemporary: true)
+            temporary.file.remove()  // A process that was killed may have left one.
+            return temporary
+        }
+
+        func close() {
+            committed.withLock { $0 = nil }
+            if isTemporary { file.remove() }
+        }
+
+        private func lastCommit() throws -> Content {
+            guard let content = committed.withLock({ $0 }) else { throw StorageError(.io, "the till is closed") }
+            return content
+        }
+
+        private func store(_ content: Content, with changes: [StateRecord]) throws {
+            var content = content
+            for change in changes { content.records[change.key] = change.value.isEmpty ? nil : change.value }
+            try file.replace(with: content)
+            committed.withLock { $0 = content }
+            added.withLock { $0 = 0 }
+        }
+    }
+
+    @Test("The till passes the conformance suite of stored state machines, with power cuts (C5, C13, C14)")
+    func till() async throws {
+        var options = StoredMachineConformanceOptions()
+        options.recorder = .systemCalls
+        try await StoredMachineConformance(
+            options: options, make: { directory in Till(at: directory + "/till") },
+            command: { random in Int32.random(in: -9...9, using: &random) }, state: { cents in cents }
+        ).check().requireConformance()
+    }
+
     @Test("A state machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
     func daemon() throws {
         var counter = Counter()
@@ -127,7 +215,7 @@ struct StateMachinesArticleTests {
 
         let article = try Article("Sources/RaftCore/Documentation.docc/StateMachines.md")
         let source = try Article("Tests/RaftTestingTests/Conformance/StateMachinesArticleTests.swift")
-        #expect(article.examples.count == 6)
+        #expect(article.examples.count == 7)
         for example in article.examples {
             #expect(source.holds(example), "not compiled as it stands:\n\(example)")
         }

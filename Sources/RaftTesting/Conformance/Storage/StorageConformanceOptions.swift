@@ -16,8 +16,8 @@ public struct StorageConformanceOptions: Sendable {
     /// Records system calls, so that the suite can crash the storage at each of them, and let each of them fail. The
     /// product `RaftCrashRecorder` has one: `.systemCalls`. Without a recorder these properties are skipped.
     public var recorder: CrashRecorder?
-    /// The names of files whose content means nothing after the process has ended, such as a lock file. They are left
-    /// out of crashes and damage.
+    /// The files whose content means nothing after the process has ended, such as a lock file, as patterns of the
+    /// shell. They are left out of crashes and damage.
     public var scratchFiles: [String] = []
     /// By file name, the bytes that no checksum covers. Damage there may take the storage back by one commit, which the
     /// mark shows (rule M10). Damage anywhere else must be found.
