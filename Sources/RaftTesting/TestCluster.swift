@@ -206,7 +206,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     private func makeStreamHub(for machine: Machine) -> StreamHub {
         if let readers = threads?.readers {
             // The pool refuses work only after `close`, which has ended the streams.
-            return StreamHub { hub in _ = readers.run { hub.serve(machine) } }
+            return StreamHub { hub in _ = readers.run { hub.serve(machine, isStored: true) } }
         }
         return StreamHub { [weak self] hub in
             guard let self else { return }
