@@ -76,8 +76,12 @@
             } else if isCopying {
                 guard let isNearEnd = takeOutcome() else { return }
                 nextAttempt = pages + limit / 32
-                if growth >= limit { interruptReads() }
-                if isNearEnd { _ = restartLog(waiting: growth >= limit ? 100 : 5) }
+                if growth >= limit {
+                    interruptReads()
+                    _ = restartLog(waiting: 100)
+                } else if isNearEnd {
+                    _ = restartLog(waiting: 5)
+                }
             } else if pages >= nextAttempt {
                 if growth >= limit { interruptReads() }
                 isCopying = true
