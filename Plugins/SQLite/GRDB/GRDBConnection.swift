@@ -22,7 +22,13 @@
             var configuration = Configuration()
             configuration.readonly = isReadOnly
             configuration.busyMode = .timeout(1)
-            configuration.prepareDatabase(prepare)
+            configuration.prepareDatabase { db in
+                // The first read opens the files. If GRDB's own read failed, its `errno` would be lost.
+                guard sqlite3_exec(db.sqliteConnection, "PRAGMA schema_version", nil, nil, nil) == SQLITE_OK else {
+                    throw SQLiteFailure(lastOf: db.sqliteConnection)
+                }
+                try prepare(db)
+            }
             if !isReadOnly {
                 configuration.allowsUnsafeTransactions = true
                 // GRDB keeps this date until the transaction ends, and batches end at different commands on each node.

@@ -39,8 +39,9 @@
         private var isTemporary = false
         private var files: DatabaseFiles?
         private var writing: Writing?
-        /// Whether an installed database could not be opened, because the disk was full.
-        private var isWaitingForRoom = false
+        /// The reason why an installed database could not be opened; nil if it could.
+        private var installFailure: (any Error)?
+        private var isWaitingForRoom: Bool { (installFailure as? StorageError)?.code == .full }
 
         /// Creates the object, without touching any file.
         /// - Parameters:
@@ -81,28 +82,28 @@
         private func openFiles(_ files: DatabaseFiles) throws {
             try readers.replaceFiles {
                 try files.prepare()
-                try startWriting(files)
+                do {
+                    try startWriting(files)
+                } catch let failure as SQLiteFailure {
+                    guard failure.lacksFile else { throw failure.storageError(at: path) }
+                    throw StorageError(.full, "\(path): SQLite cannot create its files; check space and permissions")
+                }
                 return files.path
             }
         }
 
         private func startWriting(_ files: DatabaseFiles) throws {
-            try withStorageErrors(at: path) {
-                let connection = try connect(
-                    DatabaseFiles.uri(of: files.path) + "?vfs=\(CommandInputs.fileSystem)", false)
-                let writer = BatchWriter(connection.handle, at: path)
-                do {
-                    try writer.setUp()
-                    try files.syncFolder()
-                    let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
-                    writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer)
-                } catch {
-                    writer.close()
-                    connection.close()
-                    guard let failure = error as? SQLiteFailure, failure.lacksFile else { throw error }
-                    // SQLite tries to read a file that it could not create, and reports only the second error.
-                    throw StorageError(.full, "\(path): SQLite cannot create its files beside it; free some space")
-                }
+            let connection = try connect(DatabaseFiles.uri(of: files.path) + "?vfs=\(CommandInputs.fileSystem)", false)
+            let writer = BatchWriter(connection.handle, at: path)
+            do {
+                try writer.setUp()
+                try files.syncFolder()
+                let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
+                writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer)
+            } catch {
+                writer.close()
+                connection.close()
+                throw error
             }
         }
 
@@ -127,7 +128,7 @@
 
         private func use<Value>(_ body: (Writing) throws -> Value) throws -> Value {
             if isWaitingForRoom, let files { try finishInstall(files) }
-            guard let writing else { throw StorageError.closed }
+            guard let writing else { throw installFailure ?? StorageError.closed }
             return try withStorageErrors(at: path) { try body(writing) }
         }
 
@@ -237,9 +238,9 @@
         private func finishInstall(_ files: DatabaseFiles) throws {
             do {
                 try openFiles(files)
-                isWaitingForRoom = false
+                installFailure = nil
             } catch {
-                isWaitingForRoom = (error as? StorageError)?.code == .full
+                installFailure = error
                 throw error
             }
         }

@@ -39,7 +39,8 @@
                 code & 0xff)
         }
 
-        /// Whether SQLite has not found a file.
+        /// Whether SQLite could not open a file, and has lost the cause: it tries to read a file that it could not
+        /// create.
         var lacksFile: Bool { code & 0xff == SQLITE_CANTOPEN && systemCode == ENOENT }
 
         /// Returns the error for the node.
