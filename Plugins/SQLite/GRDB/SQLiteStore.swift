@@ -1,6 +1,7 @@
 #if SQLite
     import Foundation
     public import GRDB
+    import GRDBSQLite
     import RaftCoding
     public import RaftCore
     @_spi(SQLiteStore) import RaftSQL
@@ -55,6 +56,7 @@
 
         public static var name: String { Machine.name }
         public static var version: Int { Machine.version }
+        public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
         public static var usesTime: Bool { Machine.usesTime }
         public static func version(of command: Command) -> Int { Machine.version(of: command) }
         public var metrics: [StateMachineMetric] { database.metrics }
