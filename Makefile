@@ -214,11 +214,12 @@ core: deps
 	@scripts/describe-core.sh
 
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
-# TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes, and
-# TABLE=keyvalue is for the key-value store. ROWS chooses among their rows.
+# TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes.
+# TABLE=keyvalue is for the key-value store, TABLE=sql for replicated SQLite. ROWS chooses among their rows.
 bench: TABLE := standard
-bench: release
-	@$(SWIFT) build -c release --product raft-bench
+bench: TRAITS = $(if $(filter sql,$(TABLE)),--traits default$(comma)SQLite)
+bench: deps
+	@for program in raftd raft-bench; do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
 	@.build/release/raft-bench --table $(TABLE) $(if $(ROWS),--rows $(ROWS))
 
 lint:

@@ -77,8 +77,9 @@ struct RaftBench: AsyncParsableCommand {
         help: """
             Runs several benchmarks and prints a table in Markdown: standard; durable for loads and recoveries of \
             three processes with storage on disk; large for the goals of throughput and tail latency, also with a \
-            large state; growth for the cost of more keys, larger values and more nodes; or keyvalue for the time \
-            and memory of ranges, watches, compaction and leases.
+            large state; growth for the cost of more keys, larger values and more nodes; keyvalue for the time \
+            and memory of ranges, watches, compaction and leases; or sql for the goals of replicated SQLite, with \
+            the trait SQLite.
             """)
     var table: TableKind?
     @Option(
@@ -86,7 +87,7 @@ struct RaftBench: AsyncParsableCommand {
         help: """
             The rows to measure. Default: all. Table large: \(names(LargeTable.Row.self)). Table growth: \
             \(names(GrowthTable.Row.self)). Table keyvalue: \(names(KeyValueTable.Row.self)); puts runs three loads \
-            of --duration, by default 60s.
+            of --duration, by default 60s. Table sql: one-client, many-clients, queries, large, join.
             """)
     var rows: [String] = []
     @Option(
@@ -114,6 +115,8 @@ struct RaftBench: AsyncParsableCommand {
             latency over time. Default: 0, or 10 for the tails of --table large.
             """)
     var snapshots: Int?
+    @Option(help: "The size in MiB of the large database of --table sql. Default: 4096.")
+    var database: Int?
     @Option(help: "The number of log entries after the snapshot, with --scenario restart. Default: 100000.")
     var entries: Int?
     @Flag(inversion: .prefixedNo, help: "Also measures the maximum throughput of this host.")
@@ -156,6 +159,7 @@ struct RaftBench: AsyncParsableCommand {
         try require(table == nil || scenario == nil, "use either --table or --scenario, not both")
         try require(operations == nil || duration == nil, "use either --operations or --duration, not both")
         try require((1...10_000).contains(runs ?? 1), "--runs must be between 1 and 10000")
+        try require(database == nil || table == .sql, "--database needs --table sql")
         let printer = Printer(format: output, file: save)
         // A wrong path must not cost the first measurement.
         try printer.append("")
@@ -190,6 +194,7 @@ struct RaftBench: AsyncParsableCommand {
         let isFixed = table == .standard || table == .durable
         try require(!isFixed || (rows.isEmpty && keys == nil), "--table \(table) takes neither --rows nor --keys")
         try require(runs == nil || (table != .standard && table != .keyvalue), "--table \(table) takes no --runs")
+        try require(keys == nil || table != .sql, "--table sql takes no --keys: use --database")
         try require(snapshots == nil || table == .large, "--table \(table) takes no --snapshots")
         let loads = BenchTable(runner: BenchRunner(measuresLimit: limit), printer: printer)
         let runs = runs ?? 5
@@ -207,6 +212,13 @@ struct RaftBench: AsyncParsableCommand {
         case .keyvalue:
             try await KeyValueTable(keys: keys ?? 100_000, duration: duration ?? 60)
                 .run(KeyValueTable.Row.named(rows), printer: printer)
+        case .sql:
+            #if SQLite
+                try await SQLTable(mebibytes: database ?? 4096, runs: runs, duration: duration ?? 2)
+                    .run(SQLTable.Row.named(rows), printer: printer)
+            #else
+                throw BenchError("--table sql needs SQLite: build with --traits default,SQLite", isUsage: true)
+            #endif
         }
     }
 

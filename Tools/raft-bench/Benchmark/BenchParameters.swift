@@ -8,7 +8,7 @@ enum StorageKind: String, CaseIterable, ExpressibleByArgument, Sendable { case m
 enum TransportKind: String, CaseIterable, ExpressibleByArgument, Sendable { case memory, unix, tcp }
 /// The benchmarks of a table.
 enum TableKind: String, CaseIterable, ExpressibleByArgument, Sendable {
-    case standard, durable, large, growth, keyvalue
+    case standard, durable, large, growth, keyvalue, sql
 }
 /// The format of the results.
 enum OutputFormat: String, CaseIterable, ExpressibleByArgument, Sendable { case text, json }

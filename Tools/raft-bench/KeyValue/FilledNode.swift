@@ -57,18 +57,10 @@ struct FilledNode: Sendable {
     ///
     /// Mapped files do not count, because the system can drop their pages.
     func growth(during work: () async throws -> Void) async throws -> Double {
-        let memory = { @Sendable [process] in ChildProcess.memory("RssAnon", of: process) ?? 0 }
+        let memory = { @Sendable [process] in Double(ChildProcess.memory("RssAnon", of: process) ?? 0) }
         let before = memory()
-        let sampler = Task {
-            var highest = before
-            while (try? await Task.sleep(for: .milliseconds(5))) != nil { highest = max(highest, memory()) }
-            return max(highest, memory())
-        }
-        do {
-            defer { sampler.cancel() }
-            try await work()
-        }
+        let highest = try await Peak.of(memory, every: .milliseconds(5), during: work)
         try cluster.requireRunning(1)
-        return Double(await sampler.value - before) / 1e6
+        return (max(before, highest) - before) / 1e6
     }
 }

@@ -56,7 +56,7 @@ struct SnapshotWatch: Sendable {
             let seconds = schedule.seconds(until: now)
             for node in cluster.ids {
                 try cluster.requireRunning(node)
-                watch.observe(try files(in: cluster.path("\(node)")).map(\.kind), of: node, at: seconds)
+                watch.observe(try files(in: cluster.path("\(node)")), of: node, at: seconds)
             }
             if now >= schedule.plannedEnd, watch.rounds >= count, watch.rounds > roundsBefore { return watch.spans }
             for node in cluster.ids where seconds - (watch.spans.last { $0.node == node }?.end ?? 0) > patience {
@@ -66,10 +66,8 @@ struct SnapshotWatch: Sendable {
         }
     }
 
-    /// Returns the files of snapshots in a data directory, and their paths.
-    static func files(in directory: String) throws -> [(kind: SnapshotFile.Kind, path: String)] {
-        try FileManager.default.contentsOfDirectory(atPath: directory).compactMap { name in
-            SnapshotFile(named: name).map { ($0.kind, "\(directory)/\(name)") }
-        }
+    /// Returns the files of snapshots in a data directory.
+    private static func files(in directory: String) throws -> [SnapshotFile.Kind] {
+        try FileManager.default.contentsOfDirectory(atPath: directory).compactMap { SnapshotFile(named: $0)?.kind }
     }
 }

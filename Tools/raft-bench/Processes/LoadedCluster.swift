@@ -61,21 +61,21 @@ struct LoadedCluster: Sendable {
         var load = Load(clients: parameters.clients, requests: requests ?? .random(parameters), rate: parameters.rate)
         load.hasTimeline = parameters.snapshots > 0
         var snapshots: [SnapshotWatch.Span] = []
-        var measurement = try await measure(load, seconds: parameters.duration) { schedule in
+        var measurement = try await measure([load], seconds: parameters.duration) { schedule in
             guard parameters.snapshots > 0 else { return try await schedule.waitForPlannedEnd() }
             snapshots = try await SnapshotWatch.wait(for: parameters.snapshots, of: processes, in: schedule)
-        }
+        }[0]
         measurement.snapshots = snapshots
         return BenchResult(parameters: parameters, measurement: measurement)
     }
 
-    /// Measures a load while `work` runs, which begins after a warm-up of one fifth of `seconds`.
+    /// Measures loads side by side while `work` runs, which begins after a warm-up of one fifth of `seconds`.
     func measure(
-        _ load: Load, seconds: Double, during work: (Schedule) async throws -> Void
-    ) async throws -> Measurement {
+        _ loads: [Load], seconds: Double, during work: (Schedule) async throws -> Void
+    ) async throws -> [Measurement] {
         let leader = try await processes.settledLeader()
         let schedule = Schedule(seconds: seconds, isOpen: true)
-        async let running = run(load, on: leader, until: schedule)
+        let running = loads.map { load in Task { try await run(load, on: leader, until: schedule) } }
         let usage: Usage
         do {
             defer { schedule.close() }
@@ -85,10 +85,15 @@ struct LoadedCluster: Sendable {
                 memoryOf: try processes.process(leader).id
             ) { try await work(schedule) }
         }
-        let outcome = try await running
-        return Measurement(
-            latency: outcome.latency, seconds: schedule.seconds, errors: outcome.errors,
-            firstError: outcome.firstError, usage: usage, timeline: outcome.timeline)
+        var measurements: [Measurement] = []
+        for task in running {
+            let outcome = try await task.value
+            measurements.append(
+                Measurement(
+                    latency: outcome.latency, seconds: schedule.seconds, errors: outcome.errors,
+                    firstError: outcome.firstError, usage: usage, timeline: outcome.timeline))
+        }
+        return measurements
     }
 
     /// Sends a load to the leader until the schedule or the load ends.

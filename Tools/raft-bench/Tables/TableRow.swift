@@ -3,6 +3,8 @@ struct TableRow: Sendable {
     enum Goal: Sendable {
         case atMost(Double)
         case atLeast(Double)
+        /// A goal that has no number.
+        case described(String)
     }
 
     static let columns = ["case", "measured", "goal", "details"]
@@ -27,12 +29,33 @@ struct TableRow: Sendable {
         self.details = details
     }
 
+    /// Creates a line for the factor by which an event raises the 99th percentile of a load.
+    /// - Parameter runs: The load before and during the event; at least one run.
+    init(comparing runs: [(before: Measurement, during: Measurement)], _ workload: String, goal: Goal) {
+        func details(_ prefix: String, _ loads: [Measurement]) -> [(String, Double)] {
+            [
+                ("ops_s", loads.median(\.operationsPerSecond)),
+                ("p50_ms", loads.median { Double($0.latency.median) / 1e6 }),
+                ("p99_ms", loads.median(\.p99Milliseconds)),
+                ("longest_ms", Double(loads.map(\.latency.longest).max() ?? 0) / 1e6),
+                ("errors", Double(loads.reduce(0) { $0 + $1.errors })),
+            ].map { (prefix + $0, $1) }
+        }
+        // A load of which no operation has ended has no percentile, and has not reached any goal.
+        let factors = runs.map { $1.latency.count == 0 ? .infinity : $1.p99Milliseconds / $0.p99Milliseconds }
+        self.init(
+            workload, factors.median, unit: "× what it was", goal: goal,
+            details: factors.range + details("before_", runs.map(\.before)) + details("during_", runs.map(\.during))
+                + [("during_s", runs.median(\.during.seconds))])
+    }
+
     /// The row in Markdown.
     var text: String {
         let verdict =
             switch goal {
             case .atMost(let limit): "at most \(Self.text(limit)): \(value <= limit ? "reached" : "MISSED")"
             case .atLeast(let limit): "at least \(Self.text(limit)): \(value >= limit ? "reached" : "MISSED")"
+            case .described(let text): text
             case nil: ""
             }
         let rest = details.map { "\($0.name) \(Self.text($0.value))" }.joined(separator: ", ")
@@ -49,6 +72,7 @@ struct TableRow: Sendable {
         switch goal {
         case .atMost(let limit): json.numbers["at_most"] = limit
         case .atLeast(let limit): json.numbers["at_least"] = limit
+        case .described(let text): json.texts["goal"] = text
         case nil: break
         }
         return json
