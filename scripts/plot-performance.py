@@ -72,7 +72,7 @@ def draw_clients(figure, files):
 
 
 def draw_growth(figure, files):
-    labels = {"keys": "keys", "size": "bytes of a value", "nodes": "nodes"}
+    labels = {"keys": "keys", "size": "size of a value", "nodes": "nodes"}
     rows = [row for row in labels if any(line["row"] == row for _, _, lines in files for line in lines)]
     figure.set_size_inches(9, 5)
     figure.suptitle("The cost of a write, with all nodes on one host")
@@ -87,6 +87,9 @@ def draw_growth(figure, files):
             if row != "size":
                 axes.set_ylim(0, axes.get_ylim()[1] * 1.05)
             plain_numbers(axes)
+        if row == "size":
+            column[1].xaxis.set_major_formatter(
+                lambda size, _: f"{size / 2**20:g} MiB" if size >= 2**20 else f"{size / 1024:g} KiB" if size >= 1024 else f"{size:g} B")
         column[1].set_xlabel(labels[row])
         column[1].tick_params(axis="x", labelsize="small")
     if len(files) > 1:

@@ -1,4 +1,5 @@
 #if SQLite
+    import RaftProcesses
     import Testing
 
     @testable import raft_bench

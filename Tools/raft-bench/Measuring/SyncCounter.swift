@@ -41,19 +41,28 @@ enum SyncCounter {
 
     /// Returns the number of intervals in the output of `perf stat -x , -I`, and the sum of their counts.
     static func total(in text: String) -> (intervals: Int, count: Int) {
-        let lines = text.split(separator: "\n").map { $0.split(separator: ",", omittingEmptySubsequences: false) }
-            .filter { $0.count > 3 && Double($0[0].drop { $0 == " " }) != nil }
-        // An interval in which the process did not run has a text instead of a count.
-        return (Set(lines.map { $0[0] }).count, lines.reduce(0) { $0 + (Int($1[1]) ?? 0) })
+        var (times, count) = (Set<Double>(), 0)
+        for line in text.split(separator: "\n") {
+            let fields: [Substring] = line.drop { $0 == " " }.split(separator: ",", omittingEmptySubsequences: false)
+            guard fields.count > 3, let time = Double(fields[0]) else { continue }
+            times.insert(time)
+            // An interval in which the process did not run has a text instead of a count.
+            count += Int(fields[1]) ?? 0
+        }
+        return (times.count, count)
     }
 
     /// Returns the tracepoints for syncs. That of ext4 also sees writes with `O_DSYNC`, which system calls do not show.
     private static func events(under directory: String) -> String {
         let mounts = (try? String(contentsOfFile: "/proc/self/mounts", encoding: .utf8)) ?? ""
         let path = URL(filePath: directory).resolvingSymlinksInPath().path + "/"
-        let mount = mounts.split(separator: "\n").map { $0.split(separator: " ") }
-            .last { $0.count > 2 && ($0[1] == "/" || path.hasPrefix($0[1] + "/")) }
-        return mount?[2] == "ext4"
-            ? "ext4:ext4_sync_file_enter" : "syscalls:sys_enter_fsync,syscalls:sys_enter_fdatasync"
+        var fileSystem: Substring = ""
+        for line in mounts.split(separator: "\n") {
+            let fields: [Substring] = line.split(separator: " ")
+            guard fields.count > 2, fields[1] == "/" || path.hasPrefix("\(fields[1])/") else { continue }
+            fileSystem = fields[2]
+        }
+        if fileSystem == "ext4" { return "ext4:ext4_sync_file_enter" }
+        return "syscalls:sys_enter_fsync,syscalls:sys_enter_fdatasync"
     }
 }

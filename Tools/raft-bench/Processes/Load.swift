@@ -17,6 +17,8 @@ struct Load: Sendable {
     var rate: Double?
     /// The number of requests after which the load ends, even if its schedule does not.
     var count = Int.max
+    /// Whether a request that has failed is sent again, unless none has succeeded for 30 seconds.
+    var retries = false
     /// Whether to record the latency over time.
     var hasTimeline = false
 

@@ -19,7 +19,7 @@ final class LoadGenerator {
     }
 
     /// Connections that may only be used on their event loop.
-    private typealias Connections = NIOLoopBound<[ClientConnection]>
+    typealias Connections = NIOLoopBound<[ClientConnection]>
 
     private static let connectionsPerNode = 4
 
@@ -39,6 +39,7 @@ final class LoadGenerator {
     /// The number of requests that were started or have a planned start.
     private var planned = 0
     private var sent = 0
+    private var lastSuccess = MonotonicClock.nanoseconds()
     /// The planned starts, or nil if each client starts its next operation at once.
     private var plannedStarts: PlannedStarts?
     /// The clients that wait for their planned starts, earliest first.
@@ -60,16 +61,19 @@ final class LoadGenerator {
 
     // MARK: Functions for any thread
 
-    /// Runs the clients until the schedule or the load ends, and all have their last response.
-    /// - Parameters:
-    ///   - addresses: The addresses of the nodes 1, 2, and so on.
-    ///   - leader: The node that gets the requests, until it names another leader.
-    static func run(_ load: Load, to addresses: [RaftAddress], leader: Int, until schedule: Schedule) async throws
+    /// Opens the connections for one load.
+    /// - Parameter addresses: The addresses of the nodes 1, 2, and so on.
+    static func connect(to addresses: [RaftAddress]) async throws -> Connections {
+        let all = addresses.flatMap { repeatElement($0, count: connectionsPerNode) }
+        return try await connect(to: all, on: MultiThreadedEventLoopGroup.singleton.next())
+    }
+
+    /// Runs the clients until the schedule or the load ends, and all have their last response. Closes the connections.
+    /// - Parameter leader: The node that gets the requests, until it names another leader.
+    static func run(_ load: Load, over connections: Connections, leader: Int, until schedule: Schedule) async throws
         -> Outcome
     {
-        let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-        let connections = try await connect(
-            to: addresses.flatMap { repeatElement($0, count: connectionsPerNode) }, on: eventLoop)
+        let eventLoop = connections.eventLoop
         return try await eventLoop.flatSubmit {
             let ended = eventLoop.makePromise(of: Outcome.self)
             LoadGenerator(connections.value, leader: leader, load: load, schedule: schedule, ended: ended).start()
@@ -143,27 +147,30 @@ final class LoadGenerator {
     }
 
     /// Sends a request of a client. The callbacks of the requests keep this object alive.
-    private func sendRequest(of client: Int, startedAt start: UInt64) {
+    /// - Parameter repeated: The number of a request to send again; nil for the next one.
+    private func sendRequest(of client: Int, startedAt start: UInt64, repeating repeated: Int? = nil) {
+        let number = repeated ?? sent
+        if repeated == nil { sent += 1 }
         let request: ClientRequest
         do {
-            request = try load.requests.make(sent, &choice)
-            sent += 1
+            request = try load.requests.make(number, &choice)
         } catch {
             failures.add("\(error)")
             return endClient()
         }
         connections[(leader - 1) * Self.connectionsPerNode + client % Self.connectionsPerNode].call(request) {
             [self] result in
-            handle(result, of: client, startedAt: start)
+            handle(result, of: client, number: number, startedAt: start)
         }
     }
 
     private func handle(
-        _ result: Result<ClientResponse, RaftError>, of client: Int, startedAt start: UInt64
+        _ result: Result<ClientResponse, RaftError>, of client: Int, number: Int, startedAt start: UInt64
     ) {
         let now = MonotonicClock.nanoseconds()
         switch result {
         case .success:
+            lastSuccess = now
             if schedule.counts(now) {
                 histogram.record(now - start)
                 if load.hasTimeline { timeline.record(now - start, endedAt: now - schedule.measureFrom) }
@@ -176,7 +183,9 @@ final class LoadGenerator {
             }
             // Wait before the next request, because a node can refuse requests at once.
             let bound = NIOLoopBound(self, eventLoop: eventLoop)
-            eventLoop.scheduleTask(in: .milliseconds(1)) {
+            let retries = load.retries && now - lastSuccess < 30_000_000_000
+            eventLoop.scheduleTask(in: .milliseconds(retries ? 20 : 1)) {
+                if retries { return bound.value.sendRequest(of: client, startedAt: start, repeating: number) }
                 bound.value.startNext(of: client, at: MonotonicClock.nanoseconds())
             }
         }

@@ -13,12 +13,7 @@ struct LoadedCluster: Sendable {
         _ parameters: BenchParameters, _ body: (LoadedCluster) async throws -> Value
     ) async throws -> Value {
         try await empty(parameters) { cluster in
-            do {
-                try await cluster.fill(writes: parameters.keys)
-            } catch is BenchError {
-                // On a busy host the leader may have changed.
-                try await cluster.fill(writes: parameters.keys)
-            }
+            try await cluster.fill(writes: parameters.keys)
             return try await body(cluster)
         }
     }
@@ -45,9 +40,11 @@ struct LoadedCluster: Sendable {
         try await processes.makeRoom(forValues: parameters.keys, of: parameters.size)
         // At most 16 MiB without an answer.
         let clients = min(1024, max(1, (16 << 20) / parameters.size))
-        let load = Load(clients: clients, requests: .filling(parameters), count: writes)
+        let load = Load(clients: clients, requests: .filling(parameters), count: writes, retries: true)
         let outcome = try await run(load, on: leader, until: Schedule(seconds: 0, isOpen: true))
-        if let error = outcome.firstError { throw BenchError("cannot write the keys: \(error)") }
+        guard outcome.latency.count == writes else {
+            throw BenchError("cannot write the keys: \(outcome.firstError ?? "some writes were not answered")")
+        }
     }
 
     /// Measures the load of the parameters, after `change` has changed a copy of them.
@@ -74,8 +71,11 @@ struct LoadedCluster: Sendable {
         _ loads: [Load], seconds: Double, during work: (Schedule) async throws -> Void
     ) async throws -> [Measurement] {
         let leader = try await processes.settledLeader()
+        let connections = try await repeated(loads.count, connect)
         let schedule = Schedule(seconds: seconds, isOpen: true)
-        let running = loads.map { load in Task { try await run(load, on: leader, until: schedule) } }
+        let running = zip(loads, connections).map { load, connections in
+            Task { try await LoadGenerator.run(load, over: connections, leader: leader, until: schedule) }
+        }
         let usage: Usage
         do {
             defer { schedule.close() }
@@ -97,8 +97,15 @@ struct LoadedCluster: Sendable {
     }
 
     /// Sends a load to the leader until the schedule or the load ends.
-    func run(_ load: Load, on leader: Int, until schedule: Schedule) async throws -> LoadGenerator.Outcome {
-        let addresses = try processes.ids.map { try RaftAddress(processes.clientAddress($0)) }
-        return try await LoadGenerator.run(load, to: addresses, leader: leader, until: schedule)
+    /// - Parameter schedule: The schedule, which is created when the clients are connected.
+    func run(_ load: Load, on leader: Int, until schedule: @autoclosure () -> Schedule) async throws
+        -> LoadGenerator.Outcome
+    {
+        let connections = try await connect()
+        return try await LoadGenerator.run(load, over: connections, leader: leader, until: schedule())
+    }
+
+    private func connect() async throws -> LoadGenerator.Connections {
+        try await LoadGenerator.connect(to: try processes.ids.map { try RaftAddress(processes.clientAddress($0)) })
     }
 }

@@ -20,7 +20,7 @@
         /// Linearizable queries of one row each.
         static let lookups = Load.Requests { _, _ in
             var bytes: [UInt8] = []
-            try SQLMachine.encodeQuery([SQLStatement("SELECT value FROM item WHERE id = 1")], into: &bytes)
+            SQLMachine.encodeQuery([SQLStatement("SELECT value FROM item WHERE id = 1")], into: &bytes)
             return .query(bytes, .linearizable)
         }
 
