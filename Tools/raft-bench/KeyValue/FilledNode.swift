@@ -40,6 +40,8 @@ struct FilledNode: Sendable {
         let load = Load(clients: clients, requests: .random(small))
         let outcome = try await loaded.run(load, on: 1, until: Schedule(seconds: seconds))
         if let error = outcome.firstError { throw BenchError("a put has failed: \(error)") }
+        // On a busy host a very short load may end before its first put, and then has no result.
+        if outcome.latency.count == 0, seconds < 1 { return try await put(clients: clients, seconds: 2 * seconds) }
         return outcome.latency
     }
 
