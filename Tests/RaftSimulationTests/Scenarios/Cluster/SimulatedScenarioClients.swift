@@ -112,7 +112,7 @@ final class SimulatedScenarioClients: @unchecked Sendable {
         }
         if case .get(let key) = call.operation {
             raft.read { [unowned self] in
-                answered(number, attempt: attempt, $0.map { .value($0.machine.values[key]) })
+                answered(number, attempt: attempt, $0.map { .value($0.visible.machine.values[key]) })
             }
         } else {
             guard let command = try? ScenarioMachine.encoded(call.operation) else {

@@ -156,9 +156,9 @@ final class SimulatedScenarioCluster: ScenarioCluster {
         let found = Answer<[String: String]>()
         if let raft = cluster.raft(try find(asked)) {
             if node == nil {
-                raft.read { found.value = (try? $0.get())?.machine.values }
+                raft.read { found.value = (try? $0.get())?.visible.machine.values }
             } else {
-                raft.read(.stale) { found.value = (try? $0.get())?.machine.values }
+                raft.read(.stale) { found.value = (try? $0.get())?.visible.machine.values }
             }
             try run(for: 2_000_000_000) { found.value != nil }
         }
