@@ -67,7 +67,8 @@ struct RunSQLCommand: AsyncParsableCommand {
         func run() async throws {
             if let export { return try await write(to: export) }
             let statements = acceptVersion == nil ? [try statement()] : []
-            let client = try global.client(isOperator: acceptVersion != nil, machine: SQLMachine.name, expectsSlowCalls: true)
+            let client = try global.client(
+                isOperator: acceptVersion != nil, machine: SQLMachine.name, expectsSlowCalls: true)
             if let acceptVersion {
                 let (results, index) = try await apply(.acceptVersion(acceptVersion), with: client)
                 try show(results, index: index)
