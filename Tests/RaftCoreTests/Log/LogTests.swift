@@ -141,10 +141,11 @@ struct LogTests {
         #expect(raft_crc32c(0, check, check.count) == 0xE306_9283)
         #expect(raft_crc32c_portable(0, check, check.count) == 0xE306_9283)
         var random = RandomNumbers(seed: 1)
-        let bytes = (0..<600).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+        let bytes = (0..<10_000).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         bytes.withUnsafeBytes { raw in
             guard let base = raw.baseAddress else { return }
-            for length in 0...300 {
+            // From 3,072 bytes on, blocks are summed side by side.
+            for length in Array(0...300) + [3071, 3072, 3073, 6143, 6144, 9300] {
                 let offset = length % 17
                 let seed = UInt32(truncatingIfNeeded: random.next())
                 let hardware = raft_crc32c(seed, base + offset, length)
