@@ -91,12 +91,13 @@ public final class SnapshotSink {
 /// Provides the bytes of a snapshot, in order.
 public final class SnapshotSource {
     /// The number of bytes that are still to be read.
-    public private(set) var remaining: UInt64
+    @exclusivity(unchecked) public private(set) var remaining: UInt64
     /// The version of the state machine that the cluster used when the snapshot was written.
     public let version: Int
     private let fetch: (Int) throws -> [UInt8]
-    private var buffer: [UInt8] = []
-    private var position = 0
+    // No access lasts while other code runs, so exclusivity needs no check. A restore would pay for it at each read.
+    @exclusivity(unchecked) private var buffer: [UInt8] = []
+    @exclusivity(unchecked) private var position = 0
 
     /// Creates a source that gets its bytes from a function.
     /// - Parameters:

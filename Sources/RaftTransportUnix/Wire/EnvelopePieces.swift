@@ -35,6 +35,9 @@ struct EnvelopePieces {
 /// Joins the pieces of an envelope. Takes memory as they arrive: no length is announced.
 struct PieceCollector {
     private var bytes = ByteBuffer()
+    /// The size of the last envelope, up to a limit. The chunks of a snapshot are equal, so the next one is not moved
+    /// while it grows.
+    private var expected = 0
 
     var heldBytes: Int { bytes.readableBytes }
 
@@ -42,11 +45,13 @@ struct PieceCollector {
     /// - Throws: `FrameError` if the envelope would become larger than `limit`.
     mutating func append(_ piece: UnsafeRawBufferPointer, limit: Int) throws(FrameError) {
         guard piece.count <= limit - bytes.readableBytes else { throw .tooManyPieces(limit: limit) }
+        bytes.reserveCapacity(expected)
         bytes.writeBytes(piece)
     }
 
     /// Returns the bytes of the envelope, and is empty afterwards.
     mutating func takeAll() -> ByteBuffer {
+        expected = min(bytes.readableBytes, 512 << 10)
         defer { bytes = ByteBuffer() }
         return bytes
     }
