@@ -78,14 +78,7 @@ extension LMDBStorage {
             guard disk.descriptor == environment.descriptor else { return 0 }
             let size = min(target, limit)
             return try disk.extend(to: size, step: min(reserve / 4, limit - size), fault: options.faults?(.allocate)) {
-                let space = options.space(around: environment)
-                // A log of some size is needed also to make the state smaller.
-                guard target > 2 * reserve else { return space.available - reserve }
-                // The state can grow by all that is in the log. Snapshots come long before that is a quarter of the
-                // disk, unless the state machine takes none.
-                let live = try used - directory.translating { try environment.freeBytes() }
-                let growth = min(max(0, live) + need, space.total / 4)
-                return space.available - max(reserve, roomForSnapshots(growingBy: growth) + reserve / 4)
+                try allowedGrowth(of: environment, used: used, need: need)
             }
         }
         var noMap: StorageError?
@@ -108,6 +101,40 @@ extension LMDBStorage {
         // Half of what must remain stays in one piece.
         let end = allocated - left / 2
         return Room(limit: end, isCertain: used + need <= end)
+    }
+
+    /// Returns the number of bytes by which the file may grow, so that `need` more bytes fit after those `used`.
+    private func allowedGrowth(of environment: LMDBEnvironment, used: Int, need: Int) throws -> Int {
+        let space = options.space(around: environment)
+        // A log of some size is needed also to make the state smaller.
+        guard used + need > reserve else { return space.available - reserve }
+        // The state can grow by all that is in the log. Snapshots come long before that is a quarter of the disk,
+        // unless the state machine takes none.
+        let live = try used - directory.translating { try environment.freeBytes() }
+        let growth = min(max(0, live) + need, space.total / 4)
+        return space.available - max(reserve, roomForSnapshots(growingBy: growth) + reserve / 4)
+    }
+
+    /// Enlarges file and map beyond what the next commits need, so that none of them waits for that. Call this after a
+    /// commit, on the same thread.
+    ///
+    /// Does nothing on a disk that is nearly full, and ignores a refusal: `makeRoom` alone decides what fits.
+    func growAhead() throws {
+        let (environment, _) = try usable()
+        let (used, ahead) = (environment.usedBytes, reserve / 2)
+        let (target, step) = (used + reserve + ahead, reserve / 16)
+        // A copy, because commits take the lock. One that allocates the same space meanwhile does no harm.
+        var copy = disk.withLock { $0 }
+        guard target > copy.allocated, target + step <= options.maximumMapSize else { return }
+        let refusal = try copy.extend(to: target, step: step, fault: options.faults?(.allocate)) {
+            try allowedGrowth(of: environment, used: used, need: ahead) - 2 * reserve
+        }
+        guard refusal == 0 else { return }
+        disk.withLock { if copy.allocated > $0.allocated { $0 = copy } }
+        guard target > environment.mapSize else { return }
+        do {
+            try grow(environment, to: max(2 * environment.mapSize, target))
+        } catch let error as StorageError where error.code == .full {}
     }
 
     /// The size of the bodies of the newest snapshots, in bytes.

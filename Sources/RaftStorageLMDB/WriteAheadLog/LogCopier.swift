@@ -134,7 +134,8 @@ final class LogCopier: Sendable {
             }
             guard goesOn else { return }
             do {
-                try copy(compacting: isQuiet)
+                // Under load, the write-ahead log could fill up during a compaction.
+                try copy { try isQuiet ? lmdb.compactIfUseful() : lmdb.growAhead() }
             } catch let error as StorageError where error.code == .full {
                 // Tries again a second after the last commit. Until then, commits go on while the write-ahead log has
                 // room.
@@ -196,9 +197,8 @@ final class LogCopier: Sendable {
     }
 
     /// Copies what has gathered. The caller has set `isCopying`.
-    /// - Parameter compacting: Whether to give space back, too. Under load, the write-ahead log could fill up
-    ///   meanwhile.
-    private func copy(compacting: Bool = false) throws {
+    /// - Parameter upkeep: Runs afterwards, while no other thread writes to LMDB.
+    private func copy(then upkeep: () throws -> Void = {}) throws {
         let (batches, last) = waiting.withLock { waiting in
             if waiting.copying.isEmpty {
                 swap(&waiting.copying, &waiting.batches)
@@ -245,6 +245,6 @@ final class LogCopier: Sendable {
             waiting.withLock { $0.isCopying = false }
             waiting.signal()
         }
-        if compacting { try lmdb.compactIfUseful() }
+        try upkeep()
     }
 }
