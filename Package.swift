@@ -47,7 +47,7 @@ let sources: [Target] = [
     .target(name: "CRaftChecksum", path: "Sources/RaftCore/CRaftChecksum"),
 
     // Storage.
-    module("RaftFiles", core),
+    module("RaftFiles", core + ["RaftPlatform"]),
     module("RaftMemory", core + ["RaftPlatform"]),
     module("RaftStorageLMDB", core + ["RaftPlatform", "RaftFiles"], c: "CLMDB"),
     .systemLibrary(

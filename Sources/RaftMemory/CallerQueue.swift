@@ -106,4 +106,9 @@ struct ThreadQueue: SerialQueue {
 
     func schedule(_ job: any Job) { thread.schedule { job.run() } }
     func stop() { thread.stop() }
+
+    func pause(nanoseconds: UInt64) -> Bool {
+        WorkerThread.sleep(nanoseconds: nanoseconds)
+        return true
+    }
 }

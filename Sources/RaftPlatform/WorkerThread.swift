@@ -70,6 +70,12 @@ package final class WorkerThread: Sendable {
         }
     }
 
+    /// Blocks the calling job for this time. A signal may end the wait earlier.
+    package static func sleep(nanoseconds: UInt64) {
+        var time = timespec(tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))
+        nanosleep(&time, nil)
+    }
+
     private static func run(_ queue: Monitor<Queue>) {
         let thread = pthread_self()
         queue.withLock { $0.thread = thread }

@@ -77,7 +77,7 @@ struct ClusterRecoveryTests {
                 as: Snapshot(
                     last: LogID(term: 2, index: 4), cluster: Self.old,
                     configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: try Self.membership())),
-                to: try #require(storage.snapshots).create(for: .first), isCancelled: { false })
+                to: try #require(storage.snapshots).create(for: .first))
             try storage.commit([StorageBatch(group: .first, snapshot: snapshot, purgeThrough: snapshot.last)])
         }
         return hard

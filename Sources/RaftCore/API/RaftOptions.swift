@@ -46,8 +46,8 @@ public struct RaftOptions: Hashable, Sendable {
 
     /// The number of entries after which a snapshot is taken (§7); 0 for no such rule.
     ///
-    /// It is taken at each multiple of this number, but not before half the size of the last snapshot was appended
-    /// since.
+    /// It is taken at a multiple of this number, once enough was appended for the size of the last snapshot: half of
+    /// it below 4 MiB, and otherwise one to four times as much, as far as ``snapshotBytes`` allows.
     public var snapshotEntries = 100_000
     /// The number of bytes of entries after which a snapshot is taken; 0 for no such rule.
     public var snapshotBytes = 256 << 20

@@ -123,7 +123,7 @@ package final class Driver: Job, @unchecked Sendable {
             alarm.set(min(min(engine.nextDeadline, calls.nextCheck), host.storage.nextAlarm))
             if usesTime { alarm.set(applyQueue.nextTimer(&engine, at: now)) }
         }
-        snapshots.closeUnused(&engine)
+        snapshots.endTurn(&engine)
         if applyQueue.streams.count > 0 { applyQueue.streams.endIfStuck(&engine) }
         applyQueue.gate.publish(engine.leaseEnd)
         observer.endTurn(&engine, load: calls.load, at: now)

@@ -24,7 +24,7 @@ package struct EngineLog: Hashable, Sendable {
     package private(set) var flushed: LogIndex
     private var lastWrite = WriteID(rawValue: 0)
     /// The number of bytes of all entries appended since the start.
-    private(set) var appendedBytes: UInt64 = 0
+    var appendedBytes: UInt64 = 0
     /// Whether the log and the snapshot have the bodies of commands; nil while they have no command (rule X2).
     package private(set) var copy: LogCopy?
     /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).

@@ -39,6 +39,10 @@ package protocol SerialQueue: Sendable {
     /// `schedule(_:)`.
     func scheduleBehindOthers(_ job: any Job)
 
+    /// Blocks the calling job of this queue for some time, if the queue has a thread of its own.
+    /// - Returns: Whether it has waited. Default: false, at once.
+    func pause(nanoseconds: UInt64) -> Bool
+
     /// Ends the queue and its thread, after the jobs that were scheduled before. Never blocks, so that a disk that
     /// hangs does not hold up a shutdown (rule D5). Default: does nothing.
     func stop()
@@ -46,6 +50,7 @@ package protocol SerialQueue: Sendable {
 
 extension SerialQueue {
     package func stop() {}
+    package func pause(nanoseconds: UInt64) -> Bool { false }
     package func scheduleBehindOthers(_ job: any Job) { schedule(job) }
 }
 

@@ -34,11 +34,18 @@ package protocol SnapshotWriter: AnyObject, Sendable {
     ///   the start.
     func append(_ bytes: UnsafeRawBufferPointer) throws
 
+    /// Announces that the body will be read soon, so that it is worth keeping in a cache. Default: does nothing.
+    func expectReader()
+
     /// Completes the body. When this returns, the body is durable and `open` finds it.
     func finish(as snapshot: Snapshot) throws
 
     /// Removes the body, unless it is finished.
     func discard()
+}
+
+extension SnapshotWriter {
+    package func expectReader() {}
 }
 
 /// The finished body of a snapshot. Used by several threads at once.

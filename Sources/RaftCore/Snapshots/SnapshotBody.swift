@@ -9,18 +9,23 @@ package enum SnapshotBody {
     private static let magic: UInt32 = 0x504E_5352
 
     /// Writes a snapshot and makes it durable.
+    /// - Parameter willWrite: Called before each piece, with its size. It may block, and cancels by an error.
     /// - Returns: `snapshot` with its size and checksum.
     package static func write(
         _ view: any SnapshotView, record: [UInt8] = [], as snapshot: Snapshot, to writer: any SnapshotWriter,
-        isCancelled: () -> Bool
+        willWrite: (Int) throws -> Void = { _ in }
     ) throws -> Snapshot {
         var snapshot = snapshot
-        try withoutActuallyEscaping(isCancelled) { isCancelled in
-            let sink = SnapshotSink(version: snapshot.configuration.membership.machineVersion) { piece in
-                guard !isCancelled() else { throw StorageError(.io, "the node is shutting down") }
-                snapshot.checksum = checksum(snapshot.checksum, piece)
-                snapshot.size += UInt64(piece.count)
-                try writer.append(piece)
+        try withoutActuallyEscaping(willWrite) { willWrite in
+            let sink = SnapshotSink(version: snapshot.configuration.membership.machineVersion) { bytes in
+                // A view may pass its whole state at once.
+                for start in stride(from: 0, to: bytes.count, by: SnapshotPace.pieceBytes) {
+                    let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(SnapshotPace.pieceBytes))
+                    try willWrite(piece.count)
+                    snapshot.checksum = checksum(snapshot.checksum, piece)
+                    snapshot.size += UInt64(piece.count)
+                    try writer.append(piece)
+                }
             }
             try sink.write(magic)
             try sink.write(UInt32(1))

@@ -10,17 +10,19 @@ final class SnapshotBuilder: Sendable {
     private let group: GroupID
     private let serialQueue: any SerialQueue
     private let pulse: LivenessCounters
+    private let pace: SnapshotPace
     private let report: @Sendable (Mail) -> Void
     private let isCancelled = Atomic(false)
 
     init(
         store: any SnapshotStore, group: GroupID, serialQueue: any SerialQueue, pulse: LivenessCounters,
-        report: @escaping @Sendable (Mail) -> Void
+        pace: SnapshotPace, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.group = group
         self.serialQueue = serialQueue
         self.pulse = pulse
+        self.pace = pace
         self.report = report
     }
 
@@ -36,9 +38,12 @@ final class SnapshotBuilder: Sendable {
             return report(.input(.snapshotTaken(order, .failed("the state machine \(positions): try again"))))
         }
         write(order, snapshot) { [self] writer in
-            try SnapshotBody.write(
-                view.machine, record: view.sessions.encode(), as: snapshot, to: writer,
-                isCancelled: { self.isCancelled.load(ordering: .relaxed) })
+            if pace.load.urgency != .routine { writer.expectReader() }
+            var progress = pace.begin(takingTurns: true)
+            return try SnapshotBody.write(view.machine, record: view.sessions.encode(), as: snapshot, to: writer) {
+                self.pace.wait(before: $0, &progress, on: self.serialQueue)
+                if self.isCancelled.load(ordering: .relaxed) { throw StorageError(.io, "the node is shutting down") }
+            }
         }
     }
 

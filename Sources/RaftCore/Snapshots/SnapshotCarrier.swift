@@ -22,6 +22,8 @@ final class SnapshotCarrier: Job {
         /// The number of bytes that were read in order, and their checksum.
         var size: UInt64 = 0
         var checksum: UInt32 = 0
+        /// The progress of the transfer that began last; nil before the first piece.
+        var progress: SnapshotPace.Progress?
     }
 
     /// Variables that only `run` uses. It never runs twice at the same time.
@@ -45,17 +47,19 @@ final class SnapshotCarrier: Job {
     private let store: any SnapshotStore
     private let group: GroupID
     private let serialQueue: any SerialQueue
+    private let pace: SnapshotPace
     private let report: @Sendable (Mail) -> Void
     private let queue = WorkQueue<Order>()
     private let state = Mutex(State())
 
     init(
-        store: any SnapshotStore, group: GroupID, serialQueue: any SerialQueue,
+        store: any SnapshotStore, group: GroupID, serialQueue: any SerialQueue, pace: SnapshotPace,
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
         self.group = group
         self.serialQueue = serialQueue
+        self.pace = pace
         self.report = report
     }
 
@@ -106,6 +110,9 @@ final class SnapshotCarrier: Job {
     ) throws -> [UInt8] {
         var body = try takeBody(of: snapshot.id, &state)
         defer { state.bodies.append(body) }
+        var progress = (offset == 0 ? nil : body.progress) ?? pace.begin(takingTurns: false)
+        pace.wait(before: count, &progress, on: serialQueue)
+        body.progress = progress
         let bytes = try body.reader.read(at: offset, count: count)
         guard !bytes.isEmpty else { throw snapshot.damaged }
         // A transfer that starts again verifies the snapshot again.

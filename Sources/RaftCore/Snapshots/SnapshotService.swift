@@ -16,12 +16,15 @@ final class SnapshotService {
     private let queues = Mutex<[any SerialQueue]>([])
     /// Snapshots that the carrier keeps open for peers.
     @exclusivity(unchecked) private var sent: [SnapshotID] = []
+    private let pace = SnapshotPace()
     // Each worker is created on first use.
     private lazy var builder = store.map { [mailbox = host.mailbox] store in
-        SnapshotBuilder(store: store, group: group, serialQueue: makeQueue(), pulse: host.pulse) { mailbox.post($0) }
+        SnapshotBuilder(store: store, group: group, serialQueue: makeQueue(), pulse: host.pulse, pace: pace) {
+            mailbox.post($0)
+        }
     }
     private lazy var carrier = store.map { [mailbox = host.mailbox] store in
-        SnapshotCarrier(store: store, group: group, serialQueue: makeQueue()) { mailbox.post($0) }
+        SnapshotCarrier(store: store, group: group, serialQueue: makeQueue(), pace: pace) { mailbox.post($0) }
     }
 
     private static let noStore = "this storage does not support snapshots"
@@ -48,6 +51,7 @@ final class SnapshotService {
             }
             return applyQueue.submit(request, &engine)
         }
+        showLoad(&engine)
         let isWitness = engine.isWitness
         let request = ApplyRequest.view { result in
             // A witness has no state, so its snapshot contains only a position (rule X2). It waits for its turn in the
@@ -112,9 +116,21 @@ final class SnapshotService {
         host.mailbox.post(.input(.snapshotNotReceived(snapshot.id, reason)))
     }
 
+    // MARK: After each turn of the driver
+
+    func endTurn(_ engine: inout RaftEngine) {
+        guard engine.snapshots.taking != nil || !sent.isEmpty else { return }
+        showLoad(&engine)
+        closeUnused(&engine)
+    }
+
+    private func showLoad(_ engine: inout RaftEngine) {
+        pace.load = SnapshotPace.Load(
+            appendedBytes: engine.log.appendedBytes, hasTurn: engine.hasSnapshotTurn, urgency: engine.snapshotUrgency)
+    }
+
     /// Closes snapshots that are not sent to any peer any more. A replaced snapshot uses disk space until it is closed.
-    func closeUnused(_ engine: inout RaftEngine) {
-        guard !sent.isEmpty else { return }
+    private func closeUnused(_ engine: inout RaftEngine) {
         let used = engine.role == .leader ? engine.transfers.map(\.snapshot.id) : []
         for id in sent where !used.contains(id) { carrier?.submit(.close(id)) }
         sent.removeAll { !used.contains($0) }

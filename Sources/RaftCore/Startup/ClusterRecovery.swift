@@ -211,7 +211,7 @@ package final class ClusterRecovery {
             throw StorageError(.misuse, "this storage does not support snapshots, and a new cluster begins with one")
         }
         do {
-            return try SnapshotBody.write(view, record: sessions.encode(), as: snapshot, to: writer) { false }
+            return try SnapshotBody.write(view, record: sessions.encode(), as: snapshot, to: writer)
         } catch {
             writer.discard()
             throw error

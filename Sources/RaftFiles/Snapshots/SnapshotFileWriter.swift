@@ -12,6 +12,8 @@ final class SnapshotFileWriter: SnapshotWriter {
         var synced: UInt64
         /// Whether the file is finished, discarded, or unusable after an error.
         var isOver = false
+        /// Whether bytes that are on disk stay in the page cache.
+        var staysCached = false
     }
 
     /// The number of bytes that go to disk together, and the number that may wait there. Small enough that the log's
@@ -41,13 +43,22 @@ final class SnapshotFileWriter: SnapshotWriter {
             state.size += UInt64(bytes.count)
             guard state.size - state.pushed >= Self.pushStep else { return }
             // Begins to write these bytes to disk, and does not wait.
-            posix_fadvise(
-                descriptor.number, off_t(state.pushed), off_t(state.size - state.pushed), POSIX_FADV_DONTNEED)
+            evict(state.pushed..<state.size)
             state.pushed = state.size
             guard state.size - state.synced >= Self.syncStep else { return }
             try trusting(&state) { () throws(StorageError) in try descriptor.synchronizeData() }
+            // The next bytes then reuse these pages. Fresh memory costs more than the write, above all on a virtual
+            // host, and a large body would displace more useful pages.
+            if !state.staysCached { evict(state.synced..<state.size) }
             state.synced = state.size
         }
+    }
+
+    func expectReader() { state.withLock { $0.staysCached = true } }
+
+    /// Starts to write the changed pages in `range` to disk, and removes the others from the page cache.
+    private func evict(_ range: Range<UInt64>) {
+        posix_fadvise(descriptor.number, off_t(range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
     }
 
     func finish(as snapshot: Snapshot) throws {

@@ -13,6 +13,9 @@ final class SnapshotFiles: SnapshotStore {
     private let isClosed = Atomic(false)
     /// Bodies found at the start for which it is not yet known whether the log names them.
     private let found: Mutex<[SnapshotFile]>
+    private let removal = GradualRemoval()
+    /// Held while a body is opened or loses its name, so that `removal` sees every reader.
+    private let names = Mutex(())
 
     /// Removes unfinished bodies that the previous process was writing.
     init(in directory: DataDirectory) throws {
@@ -50,10 +53,12 @@ final class SnapshotFiles: SnapshotStore {
     func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader {
         try checkThatItIsOpen()
         let path = directory.path(of: SnapshotFile(.finished(snapshot), of: group))
-        guard try directory.exists(path) else {
-            throw StorageError(.missing, "group \(group) has no snapshot \(snapshot): \(path) does not exist")
+        return try names.withLock { _ in
+            guard try directory.exists(path) else {
+                throw StorageError(.missing, "group \(group) has no snapshot \(snapshot): \(path) does not exist")
+            }
+            return try SnapshotFileReader(Descriptor(opening: path, O_RDONLY), size: snapshot.size)
         }
-        return try SnapshotFileReader(Descriptor(opening: path, O_RDONLY), size: snapshot.size)
     }
 
     func close() { isClosed.store(true, ordering: .relaxed) }
@@ -90,7 +95,11 @@ final class SnapshotFiles: SnapshotStore {
             }
             for file in files {
                 guard let id = file.id, id != named.id, isDue(id.last.index, named.last.index) else { continue }
-                try? directory.remove(directory.path(of: file))
+                let path = directory.path(of: file)
+                let large =
+                    id.size > GradualRemoval.smallSize ? try? OpenFile(Descriptor(opening: path, O_WRONLY)) : nil
+                names.withLock { _ in try? directory.remove(path) }
+                if let large { removal.free(large) }
             }
         }
     }

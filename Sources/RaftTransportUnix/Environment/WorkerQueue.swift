@@ -11,5 +11,10 @@ struct WorkerQueue: SerialQueue {
         worker.schedule { job.run() }
     }
 
+    func pause(nanoseconds: UInt64) -> Bool {
+        WorkerThread.sleep(nanoseconds: nanoseconds)
+        return true
+    }
+
     func stop() { worker.stop() }
 }

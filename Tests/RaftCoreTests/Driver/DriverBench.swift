@@ -25,10 +25,10 @@ final class DriverBench {
     init(
         _ membership: Membership = TestEngine.membership([1]), commitsInstantly: Bool = false, isInline: Bool = true,
         options: RaftOptions = RaftOptions(), marks: MarkHistory? = nil,
-        tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil
+        tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil, keepsSnapshots: Bool = false
     ) throws {
         let machine = machine ?? ListMachine(isInline: isInline)
-        self.storage = CountingStorage(commitsInstantly: commitsInstantly)
+        self.storage = CountingStorage(commitsInstantly: commitsInstantly, keepsSnapshots: keepsSnapshots)
         let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), startCounter: 1, term: 1)
         let storage: any LogStorage
         if let marks {

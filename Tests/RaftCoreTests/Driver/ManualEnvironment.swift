@@ -9,6 +9,7 @@ final class ManualQueue: TimedQueue {
         var jobs: [any Job] = []
         /// At most one alarm for each job. A later one replaces an earlier one.
         var alarms: [(job: any Job, at: Instant)] = []
+        var pauses = 0
     }
     private let state = Mutex(State())
 
@@ -20,6 +21,13 @@ final class ManualQueue: TimedQueue {
         }
     }
 
+    func pause(nanoseconds: UInt64) -> Bool {
+        state.withLock { $0.pauses += 1 }
+        return true
+    }
+
+    /// The number of pauses that jobs have made. They take no time.
+    var pauses: Int { state.withLock { $0.pauses } }
     var isIdle: Bool { state.withLock { $0.jobs.isEmpty } }
     /// The time of the next alarm.
     var alarm: Instant? { state.withLock { $0.alarms.map(\.at).min() } }
@@ -55,7 +63,7 @@ final class ManualEnvironment: RuntimeEnvironment {
 }
 
 /// A storage in memory that records its commits, and fails if the test wants it.
-final class CountingStorage: LogStorage {
+final class CountingStorage: CompleteStorage {
     struct State {
         /// The number of batches in each commit.
         var commits: [Int] = []
@@ -66,8 +74,12 @@ final class CountingStorage: LogStorage {
     private let memory = MemoryStorage()
     private let state = Mutex(State())
     let commitsInstantly: Bool
+    let snapshots: (any SnapshotStore)?
 
-    init(commitsInstantly: Bool = false) { self.commitsInstantly = commitsInstantly }
+    init(commitsInstantly: Bool = false, keepsSnapshots: Bool = false) {
+        self.commitsInstantly = commitsInstantly
+        snapshots = keepsSnapshots ? memory.snapshots : nil
+    }
 
     var isClosed: Bool { state.withLock { $0.isClosed } }
     var commits: [Int] { state.withLock { $0.commits } }

@@ -46,6 +46,7 @@ struct SnapshotCarrierTests {
     private final class Bench {
         let store: Store
         let serialQueue = ManualQueue()
+        let pace = SnapshotPace()
         let snapshot: Snapshot
         let carrier: SnapshotCarrier
         private let reports = Reports()
@@ -63,7 +64,8 @@ struct SnapshotCarrierTests {
             snapshot.checksum = bytes.withUnsafeBytes { SnapshotBody.checksum(0, $0) }
             self.snapshot = snapshot
             let reports = reports
-            carrier = SnapshotCarrier(store: store, group: .first, serialQueue: serialQueue) { [snapshot] report in
+            carrier = SnapshotCarrier(store: store, group: .first, serialQueue: serialQueue, pace: pace) {
+                [snapshot] report in
                 let line: String
                 switch report {
                 case .input(.snapshotRead(let bytes?, let offset, _, _)): line = "\(offset): \(bytes.count)"
@@ -83,6 +85,15 @@ struct SnapshotCarrierTests {
                 return list
             }
         }
+    }
+
+    @Test("A transfer pauses only while entries are appended, and needs no turn (S12)", arguments: [false, true])
+    func paced(isBusy: Bool) {
+        let bench = Bench()
+        _ = bench.read(at: 0)
+        bench.pace.load = SnapshotPace.Load(appendedBytes: isBusy ? 1 : 0, hasTurn: false)
+        #expect(bench.read(at: 40, count: SnapshotPace.pieceBytes) == ["40: 60"])
+        #expect(bench.serialQueue.pauses == (isBusy ? 1 : 0))
     }
 
     @Test("No peer gets the end of a damaged body, wherever its transfer begins (D3)")

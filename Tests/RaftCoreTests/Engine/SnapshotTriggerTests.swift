@@ -95,6 +95,29 @@ struct SnapshotTriggerTests {
         }
     }
 
+    @Test(
+        "A large state waits for a log of one to four times its size, and longer without a multiple (S6, S12)",
+        arguments: [(2, 1, 256), (8, 32, 256), (100, 192, 256), (400, 400, 500)] as [(UInt64, UInt64, UInt64)])
+    func worthIt(state: UInt64, atMultiple: UInt64, anywhere: UInt64) throws {
+        func isTaken(after bytes: UInt64, atMultiple: Bool) throws -> Bool {
+            var options = RaftOptions()
+            options.snapshotEntries = atMultiple ? 2 : 100
+            var node = try TestEngine(commit: 1, options: options)
+            node.engine.snapshots.newest = Snapshot(
+                last: TestEngine.id(1, 1), cluster: TestEngine.cluster,
+                configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three),
+                size: state << 20)
+            node.engine.log.appendedBytes += bytes
+            node.receive(node.append(1, after: TestEngine.id(1, 1), [1], commit: 2))
+            node.persist()
+            return node.engine.snapshots.taking != nil
+        }
+        for (mebibytes, isMultiple) in [(atMultiple, true), (anywhere, false)] {
+            #expect(try !isTaken(after: mebibytes << 20 - 1000, atMultiple: isMultiple))
+            #expect(try isTaken(after: mebibytes << 20, atMultiple: isMultiple))
+        }
+    }
+
     @Test("A snapshot that failed is not tried again for each entry (D14)")
     func failed() throws {
         var node = try TestEngine(commit: 1)

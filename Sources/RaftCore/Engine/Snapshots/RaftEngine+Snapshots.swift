@@ -56,22 +56,33 @@ extension RaftEngine {
         return due > max(applySubmitted, newestSnapshot) && due >= snapshots.lost ? due : nil
     }
 
-    /// Whether enough was appended since the last snapshot: at least half the size of that snapshot. A large state is
-    /// not written again for a few small entries.
+    /// The size of the newest snapshot, limited so that its multiples cannot overflow.
+    private var stateBytes: UInt64 { min(snapshots.newest?.size ?? 0, 1 << 56) }
+
+    /// Whether writing the state costs enough to slow down writes.
+    private var isStateLarge: Bool { stateBytes >= 4 << 20 }
+
+    /// Whether enough was appended since the last snapshot to write the state again (D§5.1.2).
+    ///
+    /// A large state waits for a log of its own size, so snapshots write no more than the log does. It waits for four
+    /// times its size as long as that is well below `snapshotBytes`.
     private var isWorthIt: Bool {
-        log.appendedBytes - snapshots.bytesAtLast >= (snapshots.newest?.size ?? 0) / 2
+        let patient = min(4 * stateBytes, UInt64(options.snapshotBytes) / 4 * 3)
+        return log.appendedBytes - snapshots.bytesAtLast >= (isStateLarge ? max(stateBytes, patient) : stateBytes / 2)
     }
 
     /// The share of a small disk that the entries between two snapshots may fill (rule D14). Older entries may fill as
     /// much. The rest is for entries that come while a snapshot is written, and for pages that are not filled.
-    private var logShare: UInt64 { (room.forLog ?? .max) / 8 }
+    var logShare: UInt64 { (room.forLog ?? .max) / 8 }
 
     /// Takes a snapshot if enough bytes were appended since the last one.
     mutating func considerBytes() {
         let appended = log.appendedBytes - snapshots.bytesAtLast
         guard options.snapshotBytes > 0, appended >= min(UInt64(options.snapshotBytes), logShare) else { return }
-        // A disk may have no room for a log of half the size of a large state.
-        guard isWorthIt || appended >= 2 * logShare else { return }
+        // Later than `isWorthIt`, so that the next multiple of `snapshotEntries` usually comes first (rule S6).
+        let least = isStateLarge ? stateBytes + stateBytes / 4 : stateBytes / 2
+        // A disk may have no room for a log of the size of a large state.
+        guard appended >= min(least, 2 * logShare) else { return }
         takeSnapshot()
     }
 

@@ -1,0 +1,40 @@
+import RaftMembership
+
+/// How soon a snapshot that is written or sent is needed (rule S12).
+enum SnapshotUrgency {
+    /// It only shortens the log. It is written slowly, and in this node's turns.
+    case routine
+    /// A peer may be waiting for it. It is written slowly, without turns.
+    case awaited
+    /// A call waits for it, or the node is in trouble without it. It is written at full speed.
+    case urgent
+}
+
+// The engine's part of calm snapshots (rule S12). `SnapshotPace` acts on these values; the engine itself does not.
+extension RaftEngine {
+    /// The length of a turn, in entries.
+    static var entriesPerTurn: UInt64 { 2048 }
+
+    /// Whether this node may write a routine snapshot now. Each log index belongs to one voter, so nodes agree without
+    /// messages, and none waits for a node that is down. Commits do not wait for the other members.
+    var hasSnapshotTurn: Bool {
+        let voters = membership.voters
+        guard let rank = voters.firstIndex(of: member.id) else { return true }
+        return log.last.index.rawValue / Self.entriesPerTurn % UInt64(voters.count) == UInt64(rank)
+    }
+
+    var snapshotUrgency: SnapshotUrgency {
+        let growth = snapshots.taking.map { log.appendedBytes - $0.bytes } ?? 0
+        if !snapshots.calls.isEmpty || room.isFull || growth >= logShare || snapshots.isDamaged { return .urgent }
+        // The leader's snapshot is restored by the worker that is still writing this one.
+        if snapshots.installing != nil { return .urgent }
+        // A peer that has lost its snapshot has no match, and waits for a newer one than the leader has (rule D3).
+        let isAwaited =
+            role == .leader
+            && progress.indices.contains { slot in
+                peers[slot].member != member && isHeard(slot)
+                    && (peers[slot].mode == .snapshot || peers[slot].matchIndex == .zero)
+            }
+        return isAwaited ? .awaited : .routine
+    }
+}

@@ -1,0 +1,75 @@
+import Synchronization
+
+/// Slows down the writing and sending of snapshots while entries are appended (rule S12).
+///
+/// The driver shows the state of the log, and a worker asks before each piece whether to pause. The pace uses no clock
+/// and no messages: a worker counts its pauses, and the turns follow from the log's last index. Any thread may use it.
+final class SnapshotPace: Sendable {
+    /// The state of the node, as far as the pace depends on it.
+    struct Load {
+        /// The value of `EngineLog.appendedBytes`.
+        var appendedBytes: UInt64 = 0
+        /// Whether the log is at an index at which this node may write a routine snapshot.
+        var hasTurn = true
+        var urgency = SnapshotUrgency.routine
+    }
+
+    /// The progress of one snapshot that is written or sent.
+    struct Progress {
+        /// The log's bytes at the start, and at the last look.
+        fileprivate let start: UInt64
+        fileprivate var seen: UInt64
+        fileprivate var takesTurns: Bool
+        fileprivate var bytes: UInt64 = 0
+        /// The pauses after which the log counts as quiet, unless it grows again.
+        fileprivate var pausesUntilQuiet = 0
+    }
+
+    /// A worker pauses once for this number of bytes. That is at most 125 MiB in a second.
+    static let pieceBytes = 256 << 10
+    /// The length of a pause, in nanoseconds.
+    static let pauseTime: UInt64 = 2_000_000
+    /// The pauses without a new entry after which a worker goes on at full speed: 0.1 seconds.
+    static let quietPauses = 50
+    /// The pauses after which a worker gives up turns: 10 seconds. So few writes leave room for all nodes.
+    static let patientPauses = 5000
+    /// The growth of the log that does not count for the minimum pace. A worker may have to wait for its first turn.
+    static let graceBytes: UInt64 = 4 << 20
+
+    private let shown = Mutex(Load())
+
+    var load: Load {
+        get { shown.withLock { $0 } }
+        set { shown.withLock { $0 = newValue } }
+    }
+
+    /// Starts to count the bytes of a snapshot.
+    func begin(takingTurns: Bool) -> Progress {
+        let start = load.appendedBytes
+        return Progress(start: start, seen: start, takesTurns: takingTurns)
+    }
+
+    /// Blocks the calling job of `queue` until it may handle `count` more bytes.
+    func wait(before count: Int, _ progress: inout Progress, on queue: any SerialQueue) {
+        let (done, piece) = (progress.bytes, UInt64(Self.pieceBytes))
+        progress.bytes += UInt64(count)
+        let owed = Int(progress.bytes / piece - done / piece)
+        guard owed > 0 else { return }
+        var pauses = 0
+        while true {
+            let load = load
+            if load.appendedBytes != progress.seen {
+                (progress.seen, progress.pausesUntilQuiet) = (load.appendedBytes, Self.quietPauses)
+            }
+            guard progress.pausesUntilQuiet > 0, load.urgency != .urgent else { return }
+            // A worker that falls behind the log first leaves out its pauses, and then also ignores the turns.
+            let growth = max(progress.seen - progress.start, Self.graceBytes) - Self.graceBytes
+            let hasTurn = load.hasTurn || !progress.takesTurns || load.urgency != .routine
+            if done < 2 * growth || hasTurn && (pauses >= owed || done < 4 * growth) { return }
+            guard queue.pause(nanoseconds: Self.pauseTime) else { return }
+            pauses += 1
+            progress.pausesUntilQuiet -= 1
+            if pauses == Self.patientPauses { progress.takesTurns = false }
+        }
+    }
+}
