@@ -150,8 +150,8 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         if call == .commit && lacksRoom || call == .install && disk.isFull {
             return StorageError(.full, "no space left on device")
         }
+        if call == .apply, hasCommands, disk.databaseRandom.chance(50) { return TransactionLost() }
         guard faults.blocked.contains(call), disk.databaseRandom.chance(faults.probability) else { return nil }
-        if call == .apply, hasCommands, disk.databaseRandom.chance(500) { return TransactionLost() }
         return disk.databaseRandom.chance(500)
             ? StorageError(.full, "no space left on device") : StorageError(.locked, "the database is locked")
     }
