@@ -189,6 +189,7 @@ check-metrics: static
 check-servers: deps
 	@$(SWIFT) test $(QUICK) --package-path Examples/Servers
 	@scripts/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
+	@scripts/check-jobs.py Examples/Servers/.build/debug/Jobs
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
 test-system:

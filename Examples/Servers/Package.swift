@@ -5,7 +5,7 @@ import PackageDescription
 let package = Package(
     name: "Servers",
     dependencies: [
-        .package(name: "swift-raft", path: "../..", traits: []),
+        .package(name: "swift-raft", path: "../..", traits: ["SQLite"]),
         .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
     ],
@@ -22,5 +22,18 @@ let package = Package(
             name: "SeatsTests",
             dependencies: ["Seats", .product(name: "RaftTesting", package: "swift-raft")],
             path: "SeatsTests"),
+        .executableTarget(
+            name: "Jobs",
+            dependencies: [
+                .product(name: "RaftService", package: "swift-raft"),
+                .product(name: "RaftSQLite", package: "swift-raft"),
+                .product(name: "Hummingbird", package: "hummingbird"),
+                .product(name: "ArgumentParser", package: "swift-argument-parser"),
+            ],
+            path: "Jobs"),
+        .testTarget(
+            name: "JobsTests",
+            dependencies: ["Jobs", .product(name: "RaftTesting", package: "swift-raft")],
+            path: "JobsTests"),
     ]
 )

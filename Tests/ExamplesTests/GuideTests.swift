@@ -58,6 +58,15 @@ struct GuideTests {
         #expect(Set(lines.filter { $0.hasPrefix("import Raft") }) == ["import RaftService"])
     }
 
+    @Test("State in a database shows the code of Jobs, which has at most 30 lines about the cluster")
+    func jobs() throws {
+        let jobs = try ["JobQueue", "Jobs", "JobsController"].map { try Article("Examples/Servers/Jobs/\($0).swift") }
+        let others = try ["Package", "JobsTests/JobsTests"].map { try Article("Examples/Servers/\($0).swift") }
+        try check("../Plugins/SQLite/GRDB/Documentation.docc/StateInADatabase", has: 13, from: jobs + others)
+        #expect(
+            (1...30).contains(jobs.flatMap { $0.text.split(separator: "\n") }.count { $0.hasSuffix("  // cluster") }))
+    }
+
     @Test("Three hosts and the guide to the client show the code of tests")
     func hostsAndClients() throws {
         // `scripts/check-templates.sh` checks the manifest.

@@ -1,0 +1,93 @@
+import Foundation
+import RaftSQLite
+import RaftTesting
+import Testing
+
+@testable import Jobs
+
+@Suite("Jobs", .timeLimit(.minutes(1)))
+final class JobsTests {
+    private let folder = FileManager.default.temporaryDirectory.appending(path: "jobs-\(UUID())")
+    private let cluster: TestCluster<SQLiteStore<JobQueue>>
+    private var controller: JobsController { JobsController(queue: cluster) }
+
+    init() throws {
+        try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
+        cluster = TestCluster(SQLiteStore(JobQueue(), at: folder.path + "/jobs.sqlite"))
+    }
+
+    deinit { try? FileManager.default.removeItem(at: folder) }
+
+    private func enqueue(_ names: String...) async throws {
+        for name in names { _ = try await cluster.propose(.enqueue(name: name, payload: "")) }
+    }
+
+    private func complete(_ name: String, _ attempt: Int) async -> JobError? {
+        do {
+            _ = try await cluster.propose(.complete(name: name, attempt: attempt))
+            return nil
+        } catch {
+            return error.refusal(as: JobError.self)
+        }
+    }
+
+    @Test("A claim ends after 30 seconds, and its worker cannot complete the job any more")
+    func expiry() async throws {
+        try await enqueue("mail")
+        #expect(try await controller.claim(waiting: .zero)?.attempt == 1)
+        cluster.advance(by: .seconds(30) - .milliseconds(1))
+        #expect(try await controller.claim(waiting: .zero) == nil)
+        cluster.advance(by: .milliseconds(1))
+        #expect(await complete("mail", 1) == .claimEnded)
+        #expect(try await controller.claim(waiting: .zero)?.attempt == 2)
+        #expect(await complete("mail", 1) == .claimEnded)
+        #expect(await complete("mail", 2) == nil)
+    }
+
+    @Test("A repeated request changes nothing")
+    func repeated() async throws {
+        try await enqueue("mail", "mail")
+        #expect(try await controller.claim(waiting: .zero)?.name == "mail")
+        for _ in 1...2 { #expect(await complete("mail", 1) == nil) }
+        try await enqueue("mail")
+        cluster.advance(by: .seconds(60))
+        #expect(try await controller.claim(waiting: .zero) == nil)
+        #expect(await complete("post", 1) == .noSuchJob)
+    }
+
+    @Test("Jobs are claimed by priority, and then in their order")
+    func order() async throws {
+        try await enqueue("c", "b", "a")
+        _ = try await cluster.propose(.setPriority(name: "a", priority: 1))
+        for name in ["a", "c", "b"] { #expect(try await controller.claim(waiting: .zero)?.name == name) }
+    }
+
+    @Test("Workers that wait get a new job, and one whose claim has ended")
+    func longPoll() async throws {
+        try await withThrowingTaskGroup { group in
+            for _ in 1...2 { group.addTask { [controller] in try await controller.claim(waiting: .seconds(60)) } }
+            try await enqueue("mail")
+            #expect(try await group.next()??.attempt == 1)
+            cluster.advance(by: .seconds(30))
+            #expect(try await group.next()??.attempt == 2)
+        }
+    }
+
+    @Test("Jobs from before the migration keep their order, and the new release works at the old version")
+    func migration() throws {
+        try DatabaseQueue().write { db in
+            func apply(_ command: JobQueue.Command, version: Int) throws -> JobQueue.Output {
+                try JobQueue().apply(command, in: db, at: EntryPosition(index: 1, version: version))
+            }
+            func claims(_ name: String) -> JobQueue.Output {
+                .claimed(Job(name: name, payload: "", attempt: 1, deadline: 1000))
+            }
+            try JobQueue.migrate(db, to: 1)
+            for name in ["c", "b", "a"] { _ = try apply(.enqueue(name: name, payload: ""), version: 1) }
+            let first = try apply(.claim(for: .seconds(1)), version: 1)
+            try JobQueue.migrate(db, to: 2)
+            let second = try apply(.claim(for: .seconds(1)), version: 2)
+            #expect([first, second] == [claims("c"), claims("b")])
+        }
+    }
+}
