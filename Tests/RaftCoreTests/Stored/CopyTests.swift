@@ -7,7 +7,9 @@ import Testing
 struct CopyTests {
     /// Returns a leader whose log is purged behind a snapshot without a body. Node 3 has answered nothing.
     private func leader() throws -> TestEngine {
-        var node = try TestEngine(log: [Term](repeating: 1, count: 10), commit: 11)
+        var options = RaftOptions()
+        options.snapshotPinned = 4
+        var node = try TestEngine(log: [Term](repeating: 1, count: 10), commit: 11, options: options)
         node.engine.snapshots.isStored = true
         node.lead()
         node.receive(node.matched(12, by: 2))
@@ -47,7 +49,7 @@ struct CopyTests {
         return Effects()
     }
 
-    @Test("The state is copied for a peer that answers, and the copy stays until the peer has it (S11)")
+    @Test("The state is copied for a peer that answers, and the copy stays until the peer has caught up (S11, S5)")
     func forPeer() throws {
         var node = try leader()
         #expect(ordered(wait(5, &node)) == nil)
@@ -61,8 +63,31 @@ struct CopyTests {
         let reply = InstallSnapshotReply(
             term: node.engine.term, stream: node.progress(of: 3).stream, snapshot: copy.id, outcome: .installed(12))
         node.receive(.installSnapshotReply(reply), from: 3)
+
+        // The log after the copy is longer than a later snapshot would keep for the peer.
+        _ = node.propose((1...8).map { [$0] })
+        node.persist()
+        node.receive(node.matched(20, by: 2))
+        #expect(ordered(wait(20, &node, hearing: [2, 3])) == nil)
+        node.receive(node.matched(20, by: 3), from: 3)
         #expect(try finish(wait(20, &node, hearing: [2, 3]), &node).isInState)
         #expect(node.engine.snapshots.newest?.isInState == true && ordered(wait(20, &node)) == nil)
+    }
+
+    @Test(
+        "The log is kept for a peer that is silent for the time of a restart (S11, S5)",
+        arguments: [10, 60] as [UInt64])
+    func restartingPeer(seconds: UInt64) throws {
+        var node = try TestEngine(log: [Term](repeating: 1, count: 10), commit: 11)
+        node.engine.snapshots.isStored = true
+        node.lead()
+        node.receive(node.matched(12, by: 3), from: 3)
+        _ = node.propose([[1], [2]])
+        node.persist()
+        node.receive(node.matched(14, by: 2))
+        _ = wait(seconds, &node)
+        try finish(node.step(.snapshotRequested(CallID(rawValue: 1), compacts: true)), &node)
+        #expect(node.engine.log.base.index == (seconds == 10 ? 12 : 14))
     }
 
     @Test("A backup gets a copy although the newest snapshot covers everything, and the copy is removed later (S11)")

@@ -36,18 +36,29 @@ extension RaftEngine {
         if keepsCopy { times.snapshot = min(times.snapshot, now + 16 * options.electionTimeout.upperBound) }
     }
 
-    /// Replaces the copy with a snapshot that names the state, unless a peer receives it. That syncs the state first
-    /// (rule C14).
+    /// Replaces the copy with a snapshot that names the state, unless a peer receives it or needs the log after it. That
+    /// syncs the state first (rule C14).
     mutating func removeUnusedCopy() {
+        var isUsed = false
         if role == .leader {
-            let patience = 128 * options.electionTimeout.upperBound
-            let heard = progress.filter { $0.times.wasHeard(within: patience, at: now) }.map(\.member)
-            leadership.transfers.removeAll { !heard.contains($0.member) }
+            let present = progress.indices.filter(isExpected).map { peers[$0] }
+            leadership.transfers.removeAll { transfer in !present.contains { $0.member == transfer.member } }
+            // After a long transfer, the peer may be further behind than the next snapshot would allow (rule S5).
+            let isCatchingUp = present.contains {
+                $0.matchIndex >= newestSnapshot && applySubmitted - $0.matchIndex > options.snapshotPinned / 2
+            }
+            isUsed = !transfers.isEmpty || isCatchingUp && halt == nil
         }
-        if role != .leader || transfers.isEmpty {
+        if !isUsed {
             if halt?.isTemporary == true { removeCopyWhileHalted() } else { takeSnapshot() }
         }
         scheduleRemovalOfCopy()
+    }
+
+    /// Returns whether the log and a copy are kept for a peer. With a state on disk that lasts through a restart of the
+    /// peer, because snapshots are frequent and a new copy is expensive.
+    func isExpected(_ slot: Int) -> Bool {
+        peers[slot].times.wasHeard(within: (snapshots.isStored ? 128 : 1) * options.electionTimeout.upperBound, at: now)
     }
 
     /// Replaces the copy at its own position. It may take the very room that the state machine waits for (rule C13).

@@ -204,7 +204,7 @@ extension RaftEngine {
         let end = snapshot.last.index
         var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(tail, most))))
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
-            guard isHeard(slot) else { continue }
+            guard isExpected(slot) else { continue }
             let sent = transfers.first { $0.member == peers[slot].member }?.snapshot.last.index
             let needed = max(sent ?? .zero, peers[slot].matchIndex)
             if end - needed <= min(options.snapshotPinned, most) { index = min(index, needed) }
