@@ -101,7 +101,7 @@ package final class StreamHub: Sendable {
     package func serve<Machine: StateMachine>(
         _ machine: Machine, isStored: Bool = false, while hasTime: () -> Bool = { true }
     ) {
-        position.store(machine.streamPosition, ordering: .relaxed)
+        if !isStored { position.store(machine.streamPosition, ordering: .relaxed) }
         for _ in 0..<Self.partsInTurn {
             let (due, replacements) = state.withLock { ($0.table.takeDue(), $0.replacements) }
             guard let (id, reader, wakeUp) = due else { break }
