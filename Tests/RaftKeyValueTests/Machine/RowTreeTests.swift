@@ -57,4 +57,32 @@ struct RowTreeTests {
         }
         #expect(try check(copies[3].0.root).height >= 3 && check(tree.root).height == 1)
     }
+
+    @Test("A tree finds each key and the place of each missing one, whatever the keys share", arguments: [0, 3, 40])
+    func similarKeys(sharing shared: Int) throws {
+        var random = SeededRandom(seed: 2)
+        // Few different bytes give equal hints, and keys that are prefixes of others or end with zeros.
+        func makeKey() -> [UInt8] {
+            let prefix = Int.random(in: 0..<20, using: &random) == 0 ? shared / 2 : shared
+            let rest = (0..<Int.random(in: 1...9, using: &random)).map { _ -> UInt8 in
+                [0, 0, 7, 255][Int.random(in: 0..<4, using: &random)]
+            }
+            return [UInt8](repeating: 7, count: prefix) + rest
+        }
+        var (tree, present) = (RowTree(), Set<[UInt8]>())
+        let steps = isProving ? 100_000 : 3000
+        for step in 0..<steps {
+            let key = makeKey()
+            try #require(key.withUnsafeBytes { tree.find($0) != nil } == present.contains(key), "step \(step)")
+            if step % 3 == 2, present.remove(key) != nil {
+                tree.remove(key)
+            } else {
+                present.insert(key)
+                tree.set(key, to: 0)
+            }
+        }
+        #expect(try check(tree.root).keys == present.sorted { $0.lexicographicallyPrecedes($1) })
+        for key in present { tree.remove(key) }
+        #expect(tree.count == 0)
+    }
 }
