@@ -30,6 +30,21 @@ extension KeyValueMachine: StateMachine {
         do { return try execute(command) } catch { throw CommandRefused(error) }
     }
 
+    /// Applies an encoded command. A plain put is not copied first.
+    public mutating func apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
+        if let put = PlainPut(command) {
+            do { return receive(try execute(put)) } catch { throw CommandRefused(error) }
+        }
+        let decoded: KeyValueCommand
+        do { decoded = try KeyValueCommand(decoding: command) } catch { throw UndecodableCommand(error) }
+        receive(try apply(decoded))
+    }
+
+    /// Returns the version that an encoded command needs. A plain put is checked without a copy.
+    public static func version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
+        PlainPut(command) != nil ? 1 : version(of: try decodeCommand(command))
+    }
+
     /// Returns the answer to a query from the present state.
     /// - Throws: `CommandRefused` with a ``KeyValueError``.
     public func answer(_ query: KeyValueQuery) throws -> KeyValueAnswer {

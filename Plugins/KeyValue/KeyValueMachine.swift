@@ -122,10 +122,25 @@ public struct KeyValueMachine: Sendable {
 
     // MARK: Writing
 
-    /// Applies a command, and does a share of the compaction that fits the command's size.
     mutating func execute(_ command: KeyValueCommand) throws(KeyValueError) -> KeyValueOutput {
+        try commit { store throws(KeyValueError) in try store.change(by: command) }
+    }
+
+    mutating func execute(_ put: PlainPut) throws(KeyValueError) -> KeyValueOutput {
+        try commit { store throws(KeyValueError) in
+            try store.state.checkRoom(store.retention.limits.sizeBytes)
+            store.state.write(put.key, value: NewValue(bytes: put.value), lease: nil)
+            return .put(PutResult(revision: store.state.keys.pendingRevision))
+        }
+    }
+
+    /// Makes the change of a command, and does a share of the compaction that fits its size.
+    @inline(__always)
+    private mutating func commit(
+        _ change: (inout Self) throws(KeyValueError) -> KeyValueOutput
+    ) throws(KeyValueError) -> KeyValueOutput {
         let before = (revision: revision, bytes: state.bytes, historyBytes: state.keys.historyBytes)
-        let output = try change(by: command)
+        let output = try change(&self)
         state.keys.commit()
         if revision > max(before.revision, compactedRevision) {
             retention.record(revisionsFrom: before.revision + 1, at: now)

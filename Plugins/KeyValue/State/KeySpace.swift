@@ -67,32 +67,30 @@ struct KeySpace: Sendable {
 
     /// Sets a key in the next revision, or deletes an existing one if `value` is nil. A revision changes a key once.
     /// - Returns: The lease that the key had.
-    mutating func write(_ key: [UInt8], value: [UInt8]?, lease: LeaseID?) -> LeaseID? {
+    mutating func write(_ key: UnsafeRawBufferPointer, value: NewValue?, lease: LeaseID?) -> LeaseID? {
         let revision = revision + 1
         var formerLease: Int64 = 0
-        key.withUnsafeBytes { key in
-            tree.edit(key) { rows, index, isFound in
-                let old = isFound ? KeyVersion(rows[index]) : nil
-                let existed = old.map { !$0.isTombstone } ?? false
-                let oldSize = old?.size ?? KeyValueLimits.versionOverhead + key.count
-                var header = old?.header ?? KeyVersion.Header()
-                formerLease = header.lease
-                header.modRevision = revision
-                header.createRevision = value == nil ? 0 : existed ? header.createRevision : revision
-                header.version = value == nil ? 0 : header.version &+ 1
-                header.lease = lease?.rawValue ?? 0
-                header.position = history.end
-                header.changes &+= 1
-                if header.changes % History.stride == 0 { header.anchor = history.end }
+        tree.edit(key) { rows, index, isFound in
+            let old = isFound ? KeyVersion(rows[index]) : nil
+            let existed = old.map { !$0.isTombstone } ?? false
+            let oldSize = old?.size ?? KeyValueLimits.versionOverhead + key.count
+            var header = old?.header ?? KeyVersion.Header()
+            formerLease = header.lease
+            header.modRevision = revision
+            header.createRevision = value == nil ? 0 : existed ? header.createRevision : revision
+            header.version = value == nil ? 0 : header.version &+ 1
+            header.lease = lease?.rawValue ?? 0
+            header.position = history.end
+            header.changes &+= 1
+            if header.changes % History.stride == 0 { header.anchor = history.end }
 
-                history.append(key: key, revision: revision, isDeletion: value == nil, replaced: old)
-                rows.write(header, key: key, value: value, at: index, replacing: isFound)
-                historyBytes += oldSize
-                if existed { presentBytes -= oldSize }
-                if let value { presentBytes += KeyValueLimits.versionOverhead + key.count + value.count }
-                let added = (value == nil ? 0 : 1) - (existed ? 1 : 0)
-                return RowTree.Effect(count: added, revision: added == 0 ? 0 : revision)
-            }
+            history.append(key: key, revision: revision, isDeletion: value == nil, replaced: old)
+            rows.write(header, key: key, value: value, at: index, replacing: isFound)
+            historyBytes += oldSize
+            if existed { presentBytes -= oldSize }
+            if let value { presentBytes += KeyValueLimits.versionOverhead + key.count + value.bytes.count }
+            let added = (value == nil ? 0 : 1) - (existed ? 1 : 0)
+            return RowTree.Effect(count: added, revision: added == 0 ? 0 : revision)
         }
         hasChanges = true
         return LeaseID(stored: formerLease)
@@ -171,7 +169,7 @@ struct KeySpace: Sendable {
         tree.edit(key) { rows, index, isFound in
             guard !isFound else { return RowTree.Effect() }
             isNew = true
-            rows.write(header, key: key, value: value, at: index, replacing: false)
+            NewValue.with(value) { rows.write(header, key: key, value: $0, at: index, replacing: false) }
             guard value != nil else { return RowTree.Effect(revision: header.modRevision) }
             presentBytes += KeyVersion(rows[index]).size
             return RowTree.Effect(count: 1, revision: header.createRevision)

@@ -84,17 +84,30 @@ struct KeyVersion {
     }
 }
 
+/// A view of a value that is about to be stored.
+struct NewValue {
+    let bytes: UnsafeRawBufferPointer
+    /// The array that has these bytes, if there is one. A large value shares it.
+    var array: [UInt8]?
+
+    /// Calls `body` with a view of `value`.
+    static func with<Result>(_ value: [UInt8]?, _ body: (NewValue?) -> Result) -> Result {
+        guard let value else { return body(nil) }
+        return value.withUnsafeBytes { body(NewValue(bytes: $0, array: value)) }
+    }
+}
+
 extension PackedRows {
     /// Inserts or replaces the present version of a key. A nil value makes it a tombstone.
     mutating func write(
-        _ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: [UInt8]?, at index: Int, replacing: Bool
+        _ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: NewValue?, at index: Int, replacing: Bool
     ) {
-        let count = value?.count ?? 0
-        let isLarge = count > KeyVersion.inlineBytes
+        let count = value?.bytes.count ?? 0
+        let large = count > KeyVersion.inlineBytes ? value.map { $0.array ?? [UInt8]($0.bytes) } : nil
         let payload = write(
             at: index, replacing: replacing, key: key, flags: value == nil ? .tombstone : Row.Flags(rawValue: 0),
-            payloadBytes: KeyVersion.Header.bytes + (isLarge ? 0 : count), large: isLarge ? value : nil)
+            payloadBytes: KeyVersion.Header.bytes + (large == nil ? count : 0), large: large)
         header.store(at: payload)
-        if !isLarge { value?.withUnsafeBytes { payload.store($0, at: KeyVersion.Header.bytes) } }
+        if large == nil, let value { payload.store(value.bytes, at: KeyVersion.Header.bytes) }
     }
 }

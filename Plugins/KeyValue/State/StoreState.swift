@@ -92,8 +92,13 @@ struct StoreState: Sendable {
         return true
     }
 
-    private mutating func write(_ key: [UInt8], value: [UInt8]?, lease: LeaseID?) {
+    /// Sets a key, or deletes an existing one if `value` is nil.
+    mutating func write(_ key: UnsafeRawBufferPointer, value: NewValue?, lease: LeaseID?) {
         let old = keys.write(key, value: value, lease: lease)
-        if old != lease { leases.move(key, from: old, to: lease) }
+        if old != lease { leases.move([UInt8](key), from: old, to: lease) }
+    }
+
+    private mutating func write(_ key: [UInt8], value: [UInt8]?, lease: LeaseID?) {
+        key.withUnsafeBytes { key in NewValue.with(value) { write(key, value: $0, lease: lease) } }
     }
 }

@@ -196,15 +196,18 @@ public protocol StateMachine: Sendable {
 
     // MARK: Calls of the framework
 
-    /// Decodes a command, and returns the version that it needs. Do not implement this function.
+    /// Decodes a command, and returns the version that it needs.
     ///
-    /// The framework calls it for each command before it is proposed (rule C9).
+    /// The framework calls it for each command before it is proposed (rule C9). Implement it only to save the work of
+    /// decoding. It must accept the same bytes as ``decodeCommand(_:)``.
     static func version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int
 
-    /// Decodes a command, applies it, and passes its output to `receive`. Do not implement this function.
+    /// Decodes a command, applies it, and passes its output to `receive`.
     ///
     /// The framework calls it for each command of the log. The default is compiled together with the state machine,
-    /// where all types are known, which makes it fast.
+    /// where all types are known, which makes it fast. Implement it only to apply a command without copying it. It
+    /// must have the effect of ``apply(_:)``, and `command` is valid only until it returns.
+    /// - Throws: ``UndecodableCommand``, or the error of ``apply(_:)``.
     mutating func apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws
 
     /// Decodes a query, and appends the encoded answer to `answer`. Do not implement this function.
@@ -283,12 +286,12 @@ struct CodableView<Machine: Codable & Sendable>: SnapshotView {
 }
 
 /// The error for a command in the log that this release of the state machine cannot decode (rule C7).
-@usableFromInline
-struct UndecodableCommand: Error, CustomStringConvertible {
-    @usableFromInline let description: String
+public struct UndecodableCommand: Error, CustomStringConvertible {
+    /// The reason why the state machine halts.
+    public let description: String
 
-    @usableFromInline
-    init(_ error: any Error) {
+    /// Wraps the error of ``StateMachine/decodeCommand(_:)``.
+    public init(_ error: any Error) {
         description = "the command cannot be decoded, perhaps because a newer release has written it: \(error)"
     }
 }

@@ -1,0 +1,67 @@
+import RaftCore
+import Testing
+
+@testable import RaftKeyValue
+
+@Suite("Puts that are applied without decoding")
+struct PlainPutTests {
+    /// Applies a command with and without decoding it first, and expects equal results and states.
+    private func compare(_ bytes: [UInt8], on store: inout DrivenMachine) throws {
+        var (other, output) = (store, KeyValueOutput?.none)
+        let command = try? bytes.withUnsafeBytes { try KeyValueMachine.decodeCommand($0) }
+        let version = try? bytes.withUnsafeBytes { try KeyValueMachine.version(ofEncoded: $0) }
+        let result = Result { try bytes.withUnsafeBytes { try store.machine.apply(encoded: $0) { output = $0 } } }
+        #expect(version == command.map(KeyValueMachine.version(of:)))
+        guard let command else {
+            #expect(throws: UndecodableCommand.self) { try result.get() }
+            return
+        }
+        let expected = Result { try other.machine.apply(command) }
+        #expect(output == (try? expected.get()))
+        if case .failure(let error) = expected {
+            let refusal = #expect(throws: CommandRefused.self) { try result.get() }
+            #expect(refusal.flatMap(DrivenMachine.code) == DrivenMachine.code(of: error))
+        }
+        #expect(try store.snapshotBytes() == other.snapshotBytes())
+    }
+
+    @Test("A put has the same effect with and without decoding, also on a lease and on a full store")
+    func effects() throws {
+        var store = try DrivenMachine(KeyValueLimits(sizeBytes: 4000))
+        try store.apply(.grant(5, timeToLive: .seconds(60)))
+        try store.put(0, lease: 5)
+        for (number, size) in [0, 1, 256, 257, 4000, 1].enumerated() {
+            let put = KeyValueCommand.put(key: DrivenMachine.key(number / 2), value: Array(repeating: 9, count: size))
+            let bytes = try put.encoded()
+            #expect(bytes.withUnsafeBytes { PlainPut($0) != nil })
+            try compare(bytes, on: &store)
+        }
+        #expect(store.machine.keys(of: 5).isEmpty && store.refusal(of: .put(key: [1], value: [])) == .storeFull)
+    }
+
+    @Test("A put that is changed, cut or extended is treated as the decoder treats it (C7, C9)")
+    func damaged() throws {
+        var store = try DrivenMachine()
+        let put = try KeyValueCommand.put(key: [1, 2], value: [3, 4, 5]).encoded()
+        for place in put.indices {
+            try compare(Array(put[..<place]), on: &store)
+            for byte in [0, 1, 2, 8, 255] as [UInt8] {
+                try compare(put[..<place] + [byte] + put[(place + 1)...], on: &store)
+            }
+        }
+        try compare(put + [0], on: &store)
+    }
+
+    @Test(
+        "A put with an empty key, or with a key or value above the limit, is not plain",
+        arguments: [(0, 1), (KeyValueLimits.keyBytes + 1, 0), (1, KeyValueLimits.valueBytes + 1)])
+    func limits(keyBytes: Int, valueBytes: Int) throws {
+        var writer = KeyValueFormat.writer(kind: 1)
+        writer.writeBool(false)
+        writer.writeKey(Array(repeating: 1, count: keyBytes))
+        writer.writeValue(Array(repeating: 1, count: valueBytes))
+        var store = try DrivenMachine()
+        try compare(writer.bytes, on: &store)
+        #expect(store.machine.count == 0)
+    }
+}
