@@ -33,6 +33,8 @@ final class WriteAheadLog: @unchecked Sendable {
     private var records: [Record] = []
     /// The block after the last record.
     private var next = 1
+    /// The memory of the last record, for the next one.
+    private var buffer: [UInt8] = []
 
     private init(_ file: consuming Descriptor, environment: UInt64, blocks: Int) {
         self.file = file
@@ -91,6 +93,7 @@ final class WriteAheadLog: @unchecked Sendable {
     /// - Throws: `StorageError`; code `full` if the file system had no room, although the file has its size.
     func append(_ batches: [StorageBatch], as number: UInt64, leaving spare: Int) throws(StorageError) -> Int? {
         let bytes = encode(batches, as: number)
+        if bytes.capacity <= 1 << 20 { buffer = bytes }
         let count = bytes.count / Self.blockSize
         guard let start = place(for: count) else { return nil }
         let gap = (records.first?.start ?? start) - (start + count)
@@ -136,6 +139,12 @@ final class WriteAheadLog: @unchecked Sendable {
         try file.synchronizeData()
     }
 
+    /// Drops the file from the page cache. Call it after the file was created or read.
+    ///
+    /// Large reads and writes leave pages of up to 2 MiB there. For each small write, the kernel would then visit all
+    /// blocks of such a page, which takes a fifth of the processor time of a commit.
+    func dropCachedPages() { _ = posix_fadvise(file.number, 0, 0, POSIX_FADV_DONTNEED) }
+
     /// Allows the blocks of all records up to `number` to be used again.
     func release(through number: UInt64) {
         records.removeFirst(records.firstIndex { $0.number > number } ?? records.count)
@@ -154,7 +163,11 @@ final class WriteAheadLog: @unchecked Sendable {
     }
 
     private func encode(_ batches: [StorageBatch], as number: UInt64) -> [UInt8] {
-        var writer = ByteWriter(capacity: Self.frameSize + batches.encodedSize + Self.blockSize)
+        var bytes: [UInt8] = []
+        swap(&bytes, &buffer)
+        bytes.removeAll(keepingCapacity: true)
+        bytes.reserveCapacity(Self.frameSize + batches.encodedSize + Self.blockSize)
+        var writer = ByteWriter(appendingTo: consume bytes)
         writer.write(environment)
         writer.write(number)
         writer.write(UInt64(0))

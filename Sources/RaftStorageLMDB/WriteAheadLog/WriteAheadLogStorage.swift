@@ -96,6 +96,7 @@ final class WriteAheadLogStorage: CompleteStorage {
 
     private init(_ lmdb: LMDBStorage, wal: WriteAheadLog, note: WriteAheadLogNote, options: LMDBOptions) throws {
         self.lmdb = lmdb
+        wal.dropCachedPages()
         self.wal = Mutex(wal)
         self.options = options
         // The write-ahead log's syncs wait behind a copy on the same disk, so one copy is small: 512 KiB by default.
