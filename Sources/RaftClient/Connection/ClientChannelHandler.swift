@@ -129,10 +129,14 @@ final class ClientChannelHandler: ChannelInboundHandler {
         queue.removeAll(keepingCapacity: true)
         queuedBytes = 0
         // Taken out first, because a socket that accepts all bytes calls back into this method before the write
-        // returns. The channel keeps the bytes as long as needed; `clear` then allocates new ones.
-        let bytes = outbound
-        if outbound.capacity > 1 << 20 { outbound = ByteBuffer() } else { outbound.clear() }
+        // returns.
+        var bytes = outbound
+        outbound = ByteBuffer()
         context.writeAndFlush(NIOAny(bytes), promise: nil)
+        guard bytes.capacity <= 1 << 20 else { return }
+        // This allocates only if the channel still needs the bytes.
+        bytes.clear()
+        outbound = bytes
     }
 
     // MARK: Events of the channel

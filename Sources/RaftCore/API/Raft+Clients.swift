@@ -40,18 +40,23 @@ extension Raft {
         completion: @escaping CallbackProposal<Machine.Output>.Completion
     ) {
         do throws(RaftError) {
-            if let call, !call.isPossible {
-                throw RaftError(
-                    .sessionExpired,
-                    "invalid serial number \(call.serial) for the lowest unanswered command \(call.lowestUnanswered)")
-            }
             host.mailbox.post(
                 proposal: CallbackProposal(
-                    payload: payload, version: try check(payload), session: call.map { .call($0) }, trace: trace,
-                    isRemote: isRemote || call != nil, completion: completion))
+                    payload: payload, version: try check(payload, as: call), session: call.map { .call($0) },
+                    trace: trace, isRemote: isRemote || call != nil, completion: completion))
         } catch {
             completion(.failure(error))
         }
+    }
+
+    /// Checks a command and its position in a client session, and returns the version that it needs.
+    fileprivate func check(_ payload: [UInt8], as call: SessionCall?) throws(RaftError) -> Int {
+        if let call, !call.isPossible {
+            throw RaftError(
+                .sessionExpired,
+                "invalid serial number \(call.serial) for the lowest unanswered command \(call.lowestUnanswered)")
+        }
+        return try check(payload)
     }
 }
 
@@ -63,7 +68,13 @@ extension Raft where Machine == AnyStateMachine {
         _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
         completion: @escaping CallbackProposal<[UInt8]>.Completion
     ) {
-        propose(encoded: command, as: call, trace: trace, isRemote: true, completion: completion)
+        do throws(RaftError) {
+            let version = try check(command, as: call)
+            host.mailbox.post(
+                proposal: ClientProposal(command, version: version, as: call, trace: trace, completion: completion))
+        } catch {
+            completion(.failure(error))
+        }
     }
 
     /// Passes a copy of the state machine to `completion`. Where only the leader may answer, other nodes name it.
@@ -73,6 +84,23 @@ extension Raft where Machine == AnyStateMachine {
     ) {
         host.mailbox.post(read: ClientRead(guarantee.kind, trace: trace, completion: completion))
     }
+}
+
+/// A proposal of a remote client. A generic class would allocate a second closure to store its completion.
+private final class ClientProposal: TypedProposal<[UInt8]>, @unchecked Sendable {
+    // Unchecked as its superclass is: the completion is immutable and Sendable.
+    private let completion: CallbackProposal<[UInt8]>.Completion
+
+    init(
+        _ command: [UInt8], version: Int, as call: SessionCall?, trace: TraceContext?,
+        completion: @escaping CallbackProposal<[UInt8]>.Completion
+    ) {
+        self.completion = completion
+        super.init(payload: command, version: version, session: call.map { .call($0) }, trace: trace, isRemote: true)
+    }
+
+    override func succeed(_ output: [UInt8], at index: LogIndex) { completion(.success((output, index))) }
+    override func fail(_ error: RaftError) { completion(.failure(error)) }
 }
 
 /// A read of a remote client.

@@ -99,8 +99,6 @@ package final class CallbackProposal<Output: Sendable>: TypedProposal<Output>, @
             isRemote: isRemote)
     }
 
-    // The outputs of a daemon are bytes. Looking up the type of the result would take longer than the rest of the call.
-    @_specialize(where Output == [UInt8])
     package override func succeed(_ output: Output, at index: LogIndex) { completion(.success((output, index))) }
     package override func fail(_ error: RaftError) { completion(.failure(error)) }
 }

@@ -279,14 +279,18 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         guard let context, outbound.readableBytes > 0, context.channel.isWritable else { return }
         let written = takenIn
         takenIn = 0
-        // Take the bytes out first: if the socket accepts them all, it calls this function again before the write
-        // returns. The channel keeps the bytes as long as it needs them, and `clear` then allocates new ones.
-        let bytes = outbound
-        if outbound.capacity > 1 << 20 { outbound = ByteBuffer() } else { outbound.clear() }
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.whenComplete { [unread] _ in unread.remove(written) }
         streams?.willWrite(promise.futureResult)
+        // Take the bytes out first: if the socket accepts them all, it calls this function again before the write
+        // returns.
+        var bytes = outbound
+        outbound = ByteBuffer()
         context.writeAndFlush(NIOAny(bytes), promise: promise)
+        guard isOpen, outbound.capacity == 0, bytes.capacity <= 1 << 20 else { return }
+        // This allocates only if the channel still needs the bytes.
+        bytes.clear()
+        outbound = bytes
     }
 
     // MARK: Closing

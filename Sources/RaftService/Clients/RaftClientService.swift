@@ -30,11 +30,11 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
     ) {
-        @Sendable func decodeAndPropose() {
-            calls.propose(command, call, trace, completion)
-        }
         // Decoding a large command takes long, and the driver has other work.
-        guard command.count > 1 << 16, answerer.schedule(decodeAndPropose) else { return decodeAndPropose() }
+        if command.count > 1 << 16, answerer.schedule({ [calls] in calls.propose(command, call, trace, completion) }) {
+            return
+        }
+        calls.propose(command, call, trace, completion)
     }
 
     func openSession(
