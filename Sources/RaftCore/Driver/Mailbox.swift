@@ -190,6 +190,9 @@ final class Mailbox: Job, @unchecked Sendable {
 /// With one client, waking at once is faster. With many clients, gathering is faster, because a batch costs little more
 /// than a single command. The driver does not know the number of clients. So it lets proposals gather now and then: if
 /// it finds many of them, it does so again; if it finds few, it wakes at once for a while.
+///
+/// This matters only where the driver runs on its caller's thread, as in a cluster in memory. An event loop reads all
+/// its sockets before the driver runs.
 struct AdaptiveBatching: Sendable {
     /// The number of proposals in one drain that makes gathering worth a thread switch.
     private static let crowd = 8
