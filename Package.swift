@@ -130,7 +130,7 @@ let development: [Target] = [
         "raft-bench",
         core + [
             "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
-            "RaftFiles", "RaftProcesses", "RaftSQL", sqlite, arguments, nioCore, nioPosix,
+            "RaftFiles", "RaftProcesses", "RaftService", "RaftSQL", sqlite, arguments, nioCore, nioPosix,
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.

@@ -67,12 +67,13 @@ summarize() {
 }
 
 # usage: measure PROGRAM BATCH OPTION…    sets `costs` to the costs of a proposal, and `spread` to the difference in
-#                                         instructions between the runs, in per cent
+#                                         instructions between the runs, in per cent. FEW and MANY replace the two
+#                                         numbers of operations.
 measure() {
     local program=$1 batch=$2 run
     shift 2
     # The proposals of a batch share its cost, so that more of them are needed for the same precision.
-    local few=$((batch > 1 ? 8000 : 2000)) many=$((batch > 1 ? 80000 : 8000))
+    local few=${FEW:-$((batch > 1 ? 8000 : 2000))} many=${MANY:-$((batch > 1 ? 80000 : 8000))}
     : >"$work/few"
     : >"$work/many"
     for ((run = 0; run < RUNS; run++)); do
@@ -93,4 +94,21 @@ measure() {
             print ""
         }' "$work/few" "$work/many")
     read -ra costs <<<"$costs"
+}
+
+# usage: allocated PROGRAM BATCH OPTION…    prints the bytes that are allocated for a proposal, from runs with FEW and
+#                                           MANY operations. callgrind cannot count them.
+allocated() {
+    local program=$1 batch=$2 operations totals=()
+    shift 2
+    clang -O -shared -fPIC -o "$work/count.so" scripts/count-allocated.c || exit 2
+    for operations in "$FEW" "$MANY"; do
+        LD_PRELOAD=$work/count.so "$work/$program" --no-limit --batch "$batch" --operations "$operations" "$@" \
+            >"$work/run.log" 2>&1 && [[ $(<"$work/run.log") =~ allocated\ bytes:\ ([0-9]+) ]] || {
+            tail -5 "$work/run.log" >&2
+            exit 2
+        }
+        totals+=("${BASH_REMATCH[1]}")
+    done
+    echo $(((totals[1] - totals[0]) / (MANY - FEW)))
 }

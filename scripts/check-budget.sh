@@ -2,12 +2,14 @@
 # Counts instructions, allocations and similar costs of a proposal, and fails if one is above its limit in
 # scripts/budget.txt.
 #
-# The cluster has three nodes in one process, storage in memory and no tracing. All queues run on one thread, so that
-# waking a thread, whose cost differs from run to run, is not counted.
+# The cluster has three nodes in one process. For the paths inline and queued it has storage in memory and no tracing,
+# and all queues run on one thread, so that waking a thread, whose cost differs from run to run, is not counted. The
+# path served has the sockets, threads, storage and tracing of raftd. Its client waits for each batch, so a busy host
+# changes the time but hardly the counts.
 #
 # usage: scripts/check-budget.sh [DIRECTORY]    builds in DIRECTORY, by default .build
 #
-# RUNS=5 gives more exact counts than the default of 2 runs.
+# RUNS=5 gives more exact counts than the default of 2 runs. The path served takes long, and has one run less.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 RUNS=${RUNS:-2}
@@ -21,6 +23,13 @@ for row in $(awk '!/^#/ && NF && !seen[$1, $2]++ { print $1 "." $2 }' "$budget")
     case $path in
         inline) measure bench "$batch" ;;
         queued) measure bench "$batch" --queued ;;
+        served)
+            served=(--served --storage lmdb --transport unix --size 256 --trace-sink raftd)
+            few=$((batch > 1 ? 16 * batch : 256)) many=$((batch > 1 ? 272 * batch : 1280))
+            RUNS=$((RUNS - 1 > 1 ? RUNS - 1 : 1)) FEW=$few MANY=$many measure bench "$batch" "${served[@]}"
+            bytes=$(FEW=$few MANY=$many allocated bench "$batch" "${served[@]}")
+            echo "$path $batch allocated-bytes $bytes" >>"$work/costs"
+            ;;
         *) continue ;;
     esac
     for i in "${!counted[@]}"; do echo "$path $batch ${counted[i]} ${costs[i]}"; done >>"$work/costs"

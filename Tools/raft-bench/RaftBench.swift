@@ -60,6 +60,12 @@ struct RaftBench: AsyncParsableCommand {
             thread, so that a profiler counts the same in each run. Needs --operations.
             """)
     var queued = false
+    @Flag(
+        help: """
+            Sends puts over a client's socket to the key-value store, as to raftd, but with all nodes in this process. \
+            --batch puts are sent together. Needs --operations.
+            """)
+    var served = false
     @Option(
         help: """
             The destination of events: none, stderr (text, which is discarded with --level inprocess) or raftd (stderr \
@@ -177,7 +183,7 @@ struct RaftBench: AsyncParsableCommand {
             level: level, nodes: nodes, storage: storage, transport: transport, certificates: certificates,
             clients: clients, size: size ?? 16, keys: keys ?? 10_000, readRatio: readRatio, duration: duration ?? 5,
             snapshots: snapshots ?? 0,
-            operations: operations, rate: rate, batch: batch, isQueued: queued,
+            operations: operations, rate: rate, batch: batch, isQueued: queued, isServed: served,
             tracing: TraceParameters(sink: sink, level: traceLevel ?? .info))
         if let scenario {
             let result = try await runner.run(

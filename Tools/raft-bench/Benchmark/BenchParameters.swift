@@ -41,6 +41,8 @@ struct BenchParameters: Hashable, Sendable {
     var batch = 1
     /// Whether storage in memory and the state machine run as jobs of their own, and not inside the driver's turn.
     var isQueued = false
+    /// Whether the operations are puts of a remote client to the key-value store.
+    var isServed = false
     var tracing = TraceParameters()
 
     /// The name of the transport in results.
@@ -81,6 +83,10 @@ struct BenchParameters: Hashable, Sendable {
         try require(
             !isQueued || (operations != nil && storage == .memory && transport == .memory),
             "--queued needs --operations, --storage memory and --transport memory")
+        try require(
+            !isServed || (operations != nil && transport != .memory && clients == 1 && readRatio == 0),
+            "--served needs --operations and --transport unix or tcp, and cannot be used with --clients or --read-ratio"
+        )
     }
 }
 

@@ -17,17 +17,9 @@ struct BenchRunner: Sendable {
     }
 
     private func runInProcess(_ parameters: BenchParameters) async throws -> Measurement {
-        let directory = try WorkDirectory.make(isUsed: parameters.storage == .lmdb)
-        defer { directory.remove() }
-        let cluster = try await InProcessCluster.start(parameters, in: directory)
-        do {
-            let load = InProcessLoad(parameters: parameters, node: try await cluster.leader())
-            let measurement = try await load.run(in: directory)
-            await cluster.shutdown()
-            return measurement
-        } catch {
-            await cluster.shutdown()
-            throw error
+        if parameters.isServed { return try await ServedLoad(parameters: parameters).run() }
+        return try await InProcessCluster.running(CountingMachine(isInline: !parameters.isQueued), with: parameters) {
+            try await InProcessLoad(parameters: parameters, node: $0).run(in: $1)
         }
     }
 

@@ -5,15 +5,34 @@ import RaftStorageLMDB
 import RaftTransportUnix
 
 /// A cluster with all its nodes in this process.
-struct InProcessCluster: Sendable {
-    typealias Node = Raft<CountingMachine>
+struct InProcessCluster<Machine: StateMachine>: Sendable {
+    typealias Node = Raft<Machine>
 
     let nodes: [Node]
     /// The time between two checks for a leader.
     private let pollInterval: Duration
 
+    /// Runs `body` with the leader of a new cluster.
+    static func running<Value>(
+        _ machine: Machine, with parameters: BenchParameters, _ body: (Node, WorkDirectory) async throws -> Value
+    ) async throws -> Value {
+        let directory = try WorkDirectory.make(isUsed: parameters.storage == .lmdb)
+        defer { directory.remove() }
+        let cluster = try await start(machine, parameters, in: directory)
+        do {
+            let value = try await body(try await cluster.leader(), directory)
+            await cluster.shutdown()
+            return value
+        } catch {
+            await cluster.shutdown()
+            throw error
+        }
+    }
+
     /// Starts the nodes and forms the cluster.
-    static func start(_ parameters: BenchParameters, in directory: WorkDirectory) async throws -> InProcessCluster {
+    private static func start(
+        _ machine: Machine, _ parameters: BenchParameters, in directory: WorkDirectory
+    ) async throws -> InProcessCluster {
         let network = MemoryNetwork()
         var addresses: [NodeID: String] = [:]
         for number in 1...parameters.nodes {
@@ -45,7 +64,7 @@ struct InProcessCluster: Sendable {
                     ? .memory("\(number)", on: network) : .unix(listeningOn: [address], options: options)
                 nodes.append(
                     try await Raft.start(
-                        CountingMachine(isInline: !parameters.isQueued), as: id, cluster: "bench", storage: storage,
+                        machine, as: id, cluster: "bench", storage: storage,
                         transport: parameters.isQueued ? OneThreadEnvironment.wrap(transport) : transport,
                         options: raftOptions(parameters), tracer: parameters.tracing.tracer(of: id.rawValue)))
             }

@@ -21,6 +21,8 @@ struct Load: Sendable {
     var retries = false
     /// Whether to record the latency over time.
     var hasTimeline = false
+    /// Whether all clients share one connection, and not a few.
+    var hasOneConnection = false
 
     /// Returns a key. All keys have the same length, so that all operations cost the same.
     static func key(_ number: Int) -> [UInt8] {

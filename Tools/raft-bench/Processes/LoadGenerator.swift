@@ -158,8 +158,8 @@ final class LoadGenerator {
             failures.add("\(error)")
             return endClient()
         }
-        connections[(leader - 1) * Self.connectionsPerNode + client % Self.connectionsPerNode].call(request) {
-            [self] result in
+        let offset = load.hasOneConnection ? 0 : client % Self.connectionsPerNode
+        connections[(leader - 1) * Self.connectionsPerNode + offset].call(request) { [self] result in
             handle(result, of: client, number: number, startedAt: start)
         }
     }

@@ -1,0 +1,45 @@
+import RaftCore
+import RaftKeyValue
+import RaftService
+
+/// Puts that take the path of `raftd`, from a client's socket to the disks, in one process that a profiler can count.
+struct ServedLoad: Sendable {
+    let parameters: BenchParameters
+
+    /// Runs the operations. Throws if one fails.
+    func run() async throws -> Measurement {
+        try await InProcessCluster.running(AnyStateMachine(KeyValueMachine()), with: parameters) { leader, directory in
+            let server = RaftService(leader).clients
+            let address = try RaftAddress("unix:\(directory.path)/client.sock")
+            try await server.start(listening: [address])
+            do {
+                let measurement = try await measure(at: address)
+                await server.shutdown()
+                return measurement
+            } catch {
+                await server.shutdown()
+                throw error
+            }
+        }
+    }
+
+    private func measure(at address: RaftAddress) async throws -> Measurement {
+        var parameters = parameters
+        // Most puts then replace a value, also in a short run.
+        parameters.keys = 256
+        var load = Load(clients: parameters.batch, requests: .filling(parameters), count: parameters.operations ?? 0)
+        // The requests of one connection stay together, so each run has the same batches.
+        load.hasOneConnection = true
+        let connections = try await LoadGenerator.connect(to: [address])
+        let processor = ProcessUsage.processorSeconds()
+        let schedule = Schedule(seconds: 0, isOpen: true)
+        let outcome = try await LoadGenerator.run(load, over: connections, leader: 1, until: schedule)
+        schedule.close()
+        if let error = outcome.firstError { throw BenchError("a put has failed: \(error)") }
+        let usage = Usage(
+            processorSeconds: ProcessUsage.processorSeconds() - processor,
+            residentBytes: ProcessUsage.residentBytes(), disk: nil)
+        return Measurement(
+            latency: outcome.latency, seconds: schedule.seconds, errors: 0, firstError: nil, usage: usage)
+    }
+}
