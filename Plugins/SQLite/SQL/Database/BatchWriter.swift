@@ -23,6 +23,7 @@
         private var mayCommit = false
         private var wasCommitDenied = false
         private var wasRolledBack = false
+        private var deferredKeys = DeferredKeys()
 
         /// Takes over the hooks of a connection, until `close`.
         init(_ handle: OpaquePointer, at path: String) {
@@ -53,9 +54,20 @@
                 PRAGMA journal_size_limit = 33554432
                 """)
             if !hasTable { try RecordTable.create(in: connection) }
+            try DeferredKeys.setUp(connection)
+            restrictSchema()
             try CommandInputs.replaceFunctions(of: connection.handle)
             // The first read creates the files that read-only connections need.
             try connection.run("PRAGMA schema_version")
+        }
+
+        private func restrictSchema() {
+            // The digest reads the row id beside all columns.
+            sqlite3_limit(connection.handle, SQLITE_LIMIT_COLUMN, 1999)
+            // An index on the text "b" would be corrupt as soon as its table gets a column b.
+            typealias Configure = @convention(c) (OpaquePointer, Int32, Int32, UnsafeMutablePointer<Int32>?) -> Int32
+            let configure = sqliteFunction("sqlite3_db_config", as: Configure.self)
+            _ = configure?(connection.handle, SQLITE_DBCONFIG_DQS_DDL, 0, nil)
         }
 
         /// Sets the hooks. The one for the write-ahead log also turns SQLite's automatic checkpoints off.
@@ -103,6 +115,7 @@
         }
 
         func rollback() {
+            deferredKeys = DeferredKeys()
             if isInTransaction { _ = try? connection.run("ROLLBACK") }
         }
 
@@ -129,17 +142,22 @@
             try connection.run("DELETE FROM main._raft WHERE 0")
             sqlite3_set_last_insert_rowid(connection.handle, 0)
             let inputs = CommandInputs(seed: seed, wallClock: wallClock, on: connection.handle)
-            let result = checked(Result { try CommandInputs.$current.withValue(inputs, operation: body) }, inputs)
+            var result = checked(Result { try CommandInputs.$current.withValue(inputs, operation: body) }, inputs)
             if wasRolledBack || wasCommitDenied { throw errorAfterRollback(result, isSetup: isSetup) }
-            switch result {
-            case .success: hasCommands = hasCommands || !isSetup
-            case .failure: try connection.run("ROLLBACK TO raft_command")
-            }
-            try connection.run("RELEASE raft_command")
             // SQLite itself resets this only when the transaction ends.
             if try connection.run("PRAGMA defer_foreign_keys") != 0 {
                 try connection.execute("PRAGMA defer_foreign_keys = OFF")
             }
+            if case .success = result, try deferredKeys.isCountNegative(on: connection) {
+                result = .failure(CommandRefused(DeferredKeys.miscounted))
+            }
+            switch result {
+            case .success: hasCommands = hasCommands || !isSetup
+            case .failure:
+                deferredKeys = DeferredKeys()
+                try connection.run("ROLLBACK TO raft_command")
+            }
+            try connection.run("RELEASE raft_command")
             return try result.get()
         }
 
@@ -160,15 +178,10 @@
             case _ where inputs.missedClock:
                 return .failure(CommandRefused("a statement uses the current time, but the command has no date"))
             case .failure(let failure as SQLiteFailure): return .failure(CommandRefused(failure.description))
-            case .success where violatesForeignKeys: return .failure(CommandRefused("FOREIGN KEY constraint failed"))
+            case .success where DeferredKeys.areViolated(on: connection):
+                return .failure(CommandRefused("FOREIGN KEY constraint failed"))
             default: return result
             }
-        }
-
-        private var violatesForeignKeys: Bool {
-            var (count, highest): (Int32, Int32) = (0, 0)
-            sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &count, &highest, 0)
-            return count > 0
         }
 
         /// Returns the error for a command that has undone the whole transaction, as `OR ROLLBACK` and an interrupt do.

@@ -1,5 +1,13 @@
 #if SQLite
     import GRDBSQLite
+    import Glibc
+
+    /// Returns a function of SQLite that Swift does not import; nil if the library lacks it.
+    ///
+    /// Such a function is optional or variadic. Linux passes variadic integers and pointers like fixed arguments.
+    func sqliteFunction<Function>(_ name: String, as type: Function.Type) -> Function? {
+        dlsym(nil, name).map { unsafeBitCast($0, to: type) }
+    }
 
     /// A connection that a ``ReplicatedDatabase`` can use: a ``RawConnection``, or one that GRDB owns.
     @_spi(SQLiteStore)
@@ -56,7 +64,11 @@
         public func withStatement<Value>(_ sql: String, _ body: (RawStatement) throws -> Value) throws -> Value {
             let statement = try statements[sql] ?? RawStatement(sql, on: handle)
             statements[sql] = statement
-            defer { sqlite3_reset(statement.handle) }
+            defer {
+                sqlite3_reset(statement.handle)
+                // SQLite calls a progress handler by this count, which would otherwise grow with each use.
+                sqlite3_stmt_status(statement.handle, SQLITE_STMTSTATUS_VM_STEP, 1)
+            }
             return try body(statement)
         }
 
