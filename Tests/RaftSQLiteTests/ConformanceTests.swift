@@ -29,11 +29,19 @@
         @Test(
             "SQLiteStore keeps the contract, with power cuts and faults at every system call (C5, C13, C14, S11)",
             arguments: 1...(isProving ? 4 : 1) as ClosedRange<UInt64>)
-        func conformance(seed: UInt64) async throws {
+        func conformance(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 256 << 20) }
+
+        @Test(
+            "SQLiteStore keeps the contract while checkpoints run in the background", .enabled(if: isProving),
+            arguments: 1...4 as ClosedRange<UInt64>)
+        func checkpoints(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 1 << 20) }
+
+        private func check(seed: UInt64, writeAheadLimit: Int) async throws {
             var options = StoredMachineConformanceOptions()
             (options.seed, options.recorder) = (seed, .systemCalls)
             let suite = StoredMachineConformance(
-                options: options, make: { SQLiteStore(Scripts(), at: $0 + "/state") }, command: Self.command,
+                options: options, make: { SQLiteStore(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
+                command: Self.command,
                 queries: ["SELECT count(*) FROM sqlite_schema"],
                 state: { try $0.texts("SELECT * FROM item; SELECT * FROM part; SELECT * FROM alarm") })
             try await suite.check().requireConformance()
