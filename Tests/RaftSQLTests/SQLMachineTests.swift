@@ -9,7 +9,7 @@
     @testable import RaftSQL
 
     /// A state machine on a new database, driven as a node would.
-    private final class Bench {
+    final class Bench {
         private(set) var machine: SQLMachine
         var options = SQLMachine.Options()
         private let directory: TemporaryDirectory
@@ -50,7 +50,7 @@
     }
 
     /// Returns the reason for which `body` is refused; an empty text if it succeeds.
-    private func refusal(_ body: () throws -> some Any) throws -> String {
+    func refusal(_ body: () throws -> some Any) throws -> String {
         do { _ = try body() } catch let refusal as CommandRefused { return refusal.description }
         return ""
     }
@@ -149,7 +149,7 @@
                 INSERT INTO life_raft (a) SELECT value FROM json_each('["2020-01-02"]');
                 CREATE VIEW v AS SELECT * FROM life_raft; ALTER TABLE life_raft RENAME TO boat;
                 ALTER TABLE boat ADD COLUMN b DEFAULT 1 CHECK (b > 0); ALTER TABLE boat RENAME b TO c;
-                ALTER TABLE boat DROP COLUMN c; REINDEX; DROP INDEX i; PRAGMA table_info(boat);
+                ALTER TABLE boat DROP COLUMN c; REINDEX; DROP INDEX i; PRAGMA index_list(boat);
                 CREATE TABLE copy AS SELECT * FROM v; DROP VIEW v; DROP TABLE boat
                 """)
             #expect(try bench.rows("SELECT * FROM copy") == [[1, "2020-01-02"]])

@@ -15,7 +15,7 @@
     ///
     /// `@unchecked Sendable`: reads use only constants. The node makes all other calls one at a time.
     public final class SQLMachine: StoredStateMachine, @unchecked Sendable {
-        /// The settings of one member. They do not change what a command does.
+        /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
         public struct Options: Sendable {
             /// A version of SQLite with which this member applies commands, although the cluster has not accepted it.
             ///
@@ -27,6 +27,11 @@
             ///
             /// A command that needs more halts the state machine, until the node starts with a higher limit.
             public var maximumMemory: Int?
+
+            /// The entries of the log whose statements are refused without being run, because they halt every member.
+            ///
+            /// All members must have the same entries, and none may have applied one. Otherwise their databases differ.
+            public var refusedEntries: Set<LogIndex> = []
 
             // For tests.
             var limits = SQLConnection.Limits()
@@ -57,7 +62,7 @@
         public convenience init(at path: String, options: Options = Options()) {
             var limits = options.limits
             limits.queryTime = options.queryTimeout
-            if let bytes = options.maximumMemory { limits.queryMemory = Int64(bytes / 2) }
+            if let bytes = options.maximumMemory { limits.memory = Int64(bytes) }
             let database = ReplicatedDatabase(at: path) { [limits] uri, isReadOnly in
                 try SQLConnection(uri, isReadOnly: isReadOnly, limits: limits)
             }
@@ -91,6 +96,8 @@
             let known = try versions ?? readVersions()
             versions = known
             switch command {
+            case .execute where options.refusedEntries.contains(index):
+                throw CommandRefused(SQLError(.notAllowed, "an operator has refused this entry of the log"))
             case .execute(let batch):
                 if options.acceptedVersion != options.ownVersion { try known.require(options.ownVersion) }
                 return try database.runCommand(at: index, wallClock: .milliseconds(batch.time)) {

@@ -24,10 +24,9 @@
 
         private static let installation: Void = {
             typealias Conversion = @convention(c) (UnsafePointer<time_t>?, UnsafeMutablePointer<tm>?) -> Int32
-            // Swift does not import variadic functions. Linux passes their integers and pointers like fixed arguments.
             typealias Control = @convention(c) (Int32, Int32, Conversion) -> Int32
-            guard let control = dlsym(nil, "sqlite3_test_control") else { return }
-            _ = unsafeBitCast(control, to: Control.self)(SQLITE_TESTCTRL_LOCALTIME_FAULT, 2) { time, result in
+            guard let control = sqliteFunction("sqlite3_test_control", as: Control.self) else { return }
+            _ = control(SQLITE_TESTCTRL_LOCALTIME_FAULT, 2) { time, result in
                 LocalTime.isRefused || localtime_r(time, result) == nil ? 1 : 0
             }
         }()

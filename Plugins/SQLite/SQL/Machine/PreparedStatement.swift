@@ -20,6 +20,9 @@
         /// The steps since the last reset, with those of triggers.
         var steps: Int { Int(UInt32(bitPattern: sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 0))) }
 
+        /// The memory of the compiled program. A short text can have a large one, through views and triggers.
+        var bytes: Int { Int(UInt32(bitPattern: sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_MEMUSED, 0))) }
+
         var columns: [String] {
             (0..<sqlite3_column_count(handle)).map { sqlite3_column_name(handle, $0).map { String(cString: $0) } ?? "" }
         }
@@ -74,9 +77,10 @@
         }
     }
 
-    /// The statements that were used lately, by their text. It holds up to 256 texts of up to 4 KiB.
+    /// The statements that were used lately, by their text. It holds up to 256 texts of up to 4 KiB, in 1 MiB.
     struct StatementCache {
         private var statements: [String: (sql: String, statement: PreparedStatement)] = [:]
+        private var bytes = 0
 
         subscript(sql: String) -> PreparedStatement? {
             get {
@@ -85,8 +89,9 @@
                 return found.sql.utf8.elementsEqual(sql.utf8) ? found.statement : nil
             }
             set {
-                guard sql.utf8.count <= 4096 else { return }
-                if statements.count == 256 { statements.removeAll(keepingCapacity: true) }
+                guard sql.utf8.count <= 4096, let added = newValue?.bytes, added <= 128 << 10 else { return }
+                if statements.count == 256 || bytes + added > 1 << 20 { self = StatementCache() }
+                bytes += added
                 statements[sql] = newValue.map { (sql, $0) }
             }
         }

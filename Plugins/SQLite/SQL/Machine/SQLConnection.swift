@@ -13,10 +13,12 @@
             var commandSteps: Int32 = 100_000_000
             /// The size of a command's results. Client sessions keep them, to answer retries.
             var commandBytes = 256 << 10
+            /// The size of the rows that a command inserts or updates.
+            var writtenBytes = 1 << 30
             var queryBytes = 16 << 20
             var queryTime = Duration.seconds(30)
-            /// The memory of all connections at which queries are ended.
-            var queryMemory = Int64.max
+            /// The memory of all connections at which allocations fail. Queries are ended at half of it.
+            var memory: Int64?
             /// The size of a text, a blob or a row.
             var valueBytes: Int32 = 4 << 20
         }
@@ -26,14 +28,22 @@
             var findings = StatementRules.Findings()
             var steps = 0
             var resultBytes = 0
+            var writtenBytes = 0
             var statements = 0
+            var progressCalls = 0
+            /// Whether a statement has stored a schema that SQLite cannot read.
+            var brokeSchema = false
             var deadline: ContinuousClock.Instant?
         }
 
         let raw: RawConnection
         private let rules: StatementRules
         private let limits: Limits
+        private let writtenRows: WrittenRows
         private var cache = StatementCache()
+        private var expansion = Expansion()
+        /// The version of the schema at the last read.
+        private var schemaVersion: Int64?
         /// The virtual tables that were removed from the connection.
         private var droppedModules: [String] = []
         private var call = Call()
@@ -44,8 +54,11 @@
             raw = try RawConnection(uri, isReadOnly: isReadOnly)
             rules = StatementRules(isQuery: isReadOnly)
             self.limits = limits
+            writtenRows = try WrittenRows()
             sqlite3_busy_timeout(handle, 1000)
             sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 32766)
+            // One match is one step, and its time is the product of the lengths of the text and the pattern.
+            sqlite3_limit(handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 500)
             try dropModules()
             if !isReadOnly { try prepareForCommands() }
             sqlite3_set_authorizer(
@@ -60,9 +73,15 @@
 
         var handle: OpaquePointer { raw.handle }
         func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
-            try raw.read { _ in try body(self) }
+            try raw.read { _ in
+                // SQLite would compile a cached statement again, with views that `expansion` has not seen.
+                let version = try raw.run("PRAGMA schema_version")
+                if version != schemaVersion { forgetSchema() }
+                schemaVersion = version
+                return try body(self)
+            }
         }
-        func forgetSchema() { cache = StatementCache() }
+        func forgetSchema() { (cache, expansion) = (StatementCache(), Expansion()) }
 
         func close() {
             forgetSchema()
@@ -106,6 +125,11 @@
                 { connection, _, _, _, row in
                     if row == .max { hooked(connection).stop(SQLError(.notAllowed, StatementRules.largestRowID)) }
                 }, pointer)
+            _ = writtenRows.install(
+                handle,
+                { connection, _, action, _, _, _, _ in
+                    if action != SQLITE_DELETE { hooked(connection).countWrittenRow() }
+                }, pointer)
         }
 
         // MARK: Calls
@@ -117,7 +141,7 @@
             // For a command, the handler runs only when one statement alone is over the limit. Smaller intervals would
             // also count the statements with which SQLite reads its schema, and members do that at different times.
             sqlite3_progress_handler(
-                handle, rules.isQuery ? 1000 : limits.commandSteps, { hooked($0).mustStop() ? 1 : 0 }, pointer)
+                handle, rules.isQuery ? 50 : limits.commandSteps, { hooked($0).mustStop() ? 1 : 0 }, pointer)
             let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
             defer {
                 sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, length)
@@ -129,12 +153,11 @@
                     for statement in statements { try run(statement, into: &results) }
                 }
             } catch var error as SQLError {
+                if error == Self.noMemory { forgetSchema() }
                 if call.statements > 1 || statements.count > 1 { error.statement = max(1, call.statements) }
                 throw error
             }
-            var (violations, highest): (Int32, Int32) = (0, 0)
-            sqlite3_db_status(handle, SQLITE_DBSTATUS_DEFERRED_FKS, &violations, &highest, 0)
-            guard violations == 0 else { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
+            if DeferredKeys.areViolated(on: raw) { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
             return results
         }
 
@@ -175,6 +198,7 @@
         /// Compiles the first statement of `text`, and moves `text` behind it. Returns nil if there is none.
         private func prepare(_ text: inout UnsafePointer<CChar>) throws -> PreparedStatement? {
             var (compiled, tail): (OpaquePointer?, UnsafePointer<CChar>?)
+            try expansion.check(text, on: raw)
             isGuarding = true
             defer { isGuarding = false }
             guard sqlite3_prepare_v2(handle, text, -1, &compiled, &tail) == SQLITE_OK else { throw lastError() }
@@ -195,8 +219,12 @@
             _ prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue]
         ) throws -> SQLResult {
             let earlierChanges = sqlite3_total_changes64(handle)
+            let hiding = try hidingColumns()
             var result = try rows(of: prepared, &positional, named: named)
             if call.findings.changesSchema, !rules.isQuery {
+                guard try hidingColumns().allSatisfy(hiding.contains) else {
+                    throw SQLError(.notAllowed, StatementRules.hidingColumn)
+                }
                 try checkSchema()
             } else if sqlite3_total_changes64(handle) != earlierChanges {
                 result.changes = Int(sqlite3_changes64(handle))
@@ -215,14 +243,19 @@
             }
             guard try prepared.bind(&positional, named) else { throw lastError() }
             var result = SQLResult()
+            // A step may compile the statement again.
+            call.findings.writes = 0
             while true {
                 errno = 0
                 let code = sqlite3_step(prepared.handle)
-                guard code == SQLITE_ROW || code == SQLITE_DONE else { throw lastError() }
+                guard code == SQLITE_ROW || code == SQLITE_DONE else { throw lastErrorOfStep() }
                 if let refusal = call.findings.refusal { throw refusal }
                 // The first step may compile the statement again, with other columns.
                 if result.rows.isEmpty {
                     result.columns = prepared.columns
+                    if !rules.isQuery, result.columns.contains(where: StatementRules.isRandom) {
+                        throw SQLError(.notAllowed, StatementRules.randomNames)
+                    }
                     try count(bytes: result.columns.reduce(16) { $0 + 8 + $1.utf8.count })
                 }
                 guard code == SQLITE_ROW else { break }
@@ -242,12 +275,24 @@
             return result
         }
 
+        /// Returns the columns of the altered table whose names mean something else in a table without them.
+        private func hidingColumns() throws -> [String] {
+            guard let table = call.findings.alteredTable else { return [] }
+            return try raw.withStatement("SELECT lower(name) FROM pragma_table_xinfo(?1)") { rows in
+                try rows.bind(table, at: 1)
+                var names: [String] = []
+                while try rows.step() { names.append(rows.text(at: 0)) }
+                return names.filter(["true", "false", "rowid", "oid", "_rowid_"].contains)
+            }
+        }
+
         /// Refuses the changes of the schema that the authorizer does not see.
         private func checkSchema() throws {
             // `CREATE TRIGGER temp.name` looks like an ordinary trigger.
-            guard try raw.run("SELECT count(*) FROM sqlite_temp_master") == 0 else {
+            guard try raw.run("SELECT count(*) FROM sqlite_temp_master WHERE name <> '_raft_probe'") == 0 else {
                 throw SQLError(.notAllowed, StatementRules.temporary)
             }
+            if call.findings.changesViewOrTrigger { try expansion.checkSchema(of: raw) }
             guard let table = call.findings.createdTable, call.findings.selects else { return }
             // From the sixth column with the same name on, `CREATE TABLE … AS SELECT` appends a random number.
             try raw.withStatement("SELECT 1 FROM sqlite_master WHERE name = ?1 AND sql GLOB '*:[0-9][0-9][0-9]*'") {
@@ -266,13 +311,43 @@
             throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
         }
 
+        private func countWrittenRow() {
+            guard isGuarding else { return }
+            call.writtenBytes += writtenRows.bytes(on: handle)
+            guard call.writtenBytes > limits.writtenBytes else { return }
+            stop(SQLError(.limit, "the command writes more than \(limits.writtenBytes) bytes: split it"))
+            sqlite3_interrupt(handle)
+        }
+
+        /// Throws a temporary error if an allocation may have failed. Some failures are silent, as in `json_valid`.
+        ///
+        /// The peaks may be older than this command. They are reset here, so that the next try passes in that case.
+        private func checkMemory() throws {
+            guard let limit = limits.memory else { return }
+            func peak(_ kind: Int32, resets: Bool) -> Int64 {
+                var (now, peak): (sqlite3_int64, sqlite3_int64) = (0, 0)
+                sqlite3_status64(kind, &now, &peak, resets ? 1 : 0)
+                return peak
+            }
+            func need(resets: Bool) -> Int64 {
+                // SQLite rounds the size of a request up.
+                peak(SQLITE_STATUS_MEMORY_USED, resets: resets) + peak(SQLITE_STATUS_MALLOC_SIZE, resets: resets) + 64
+            }
+            guard need(resets: false) >= limit else { return }
+            _ = need(resets: true)
+            throw Self.noMemoryForCommand
+        }
+
         /// Returns whether the call is over a limit. For a command, SQLite asks only when it is.
         private func mustStop() -> Bool {
             guard let deadline = call.deadline else {
                 return stop(SQLError(.limit, "the command takes more than \(limits.commandSteps) steps: split it"))
             }
             if .now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
-            return limits.queryMemory < .max && sqlite3_memory_used() > limits.queryMemory && stop(Self.noMemory)
+            // Reading the memory takes a lock that all connections share.
+            call.progressCalls += 1
+            guard let memory = limits.memory, call.progressCalls % 20 == 1 else { return false }
+            return sqlite3_memory_used() > memory / 2 && stop(Self.noMemory)
         }
 
         /// Records why the statement is refused. The first reason counts: what follows it may differ between members.
@@ -284,6 +359,20 @@
 
         private static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
 
+        private static var noMemoryForCommand: StorageError {
+            StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
+        }
+
+        /// SQLite accepts some statements that it cannot read back, such as `CREATE TABLE main.if (a)`.
+        private func lastErrorOfStep() -> any Error {
+            let error = lastError()
+            guard call.findings.changesSchema, let failure = error as? SQLiteFailure,
+                failure.code & 0xff == SQLITE_CORRUPT, failure.description.hasPrefix("malformed database schema")
+            else { return error }
+            call.brokeSchema = true
+            return SQLError(.invalid, "SQLite cannot store this statement; try quoting its names: \(failure)")
+        }
+
         /// Returns the error for the call of SQLite that has just failed.
         private func lastError() -> any Error {
             let systemCode = errno
@@ -294,8 +383,7 @@
             case SQLITE_AUTH: return SQLError(.notAllowed, failure.description)
             case SQLITE_TOOBIG: return SQLError(.limit, "a value or a row has more than \(limits.valueBytes) bytes")
             case SQLITE_NOMEM where rules.isQuery: return Self.noMemory
-            case SQLITE_NOMEM:
-                return StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
+            case SQLITE_NOMEM: return Self.noMemoryForCommand
             // The same code means a full disk. These values show that no write has failed.
             case SQLITE_FULL where [0, ENOENT, EDOM, ERANGE].contains(systemCode):
                 return SQLError(.limit, "a table with AUTOINCREMENT has used its largest row id")
@@ -309,8 +397,15 @@
         /// Runs a command's statements, and returns errors in the form that `ReplicatedDatabase` expects.
         func execute(_ statements: [SQLStatement]) throws -> [SQLResult] {
             do {
-                return try run(statements)
+                let result = Result { try run(statements) }
+                try checkMemory()
+                return try result.get()
             } catch let error where !(error is SQLiteFailure) {
+                // SQLite refuses all writes until the transaction ends. If the file is really damaged, the read fails.
+                if call.brokeSchema {
+                    if raw.isInTransaction { try raw.execute("ROLLBACK") }
+                    try raw.execute("SELECT count(*) FROM sqlite_master")
+                }
                 // Clears SQLite's last error, which has been judged here.
                 try raw.run("SELECT 1")
                 throw (error as? SQLError).map { CommandRefused($0) } ?? error

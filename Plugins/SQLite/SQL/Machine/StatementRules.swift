@@ -29,10 +29,10 @@
         /// Functions of the C library, whose last digits differ between hosts.
         private static let roundingFunctions = words(
             "acos acosh asin asinh atan atan2 atanh cos cosh exp ln log log10 log2 pow power sin sinh tan tanh")
-        private static let pragmas = words(
-            "foreign_key_list index_info index_list index_xinfo table_info table_xinfo")
-        /// Pragmas whose rows come in an order that depends on the history of the connection.
-        private static let queryPragmas = words("foreign_key_check integrity_check quick_check table_list")
+        private static let pragmas = words("foreign_key_list index_info index_list index_xinfo")
+        /// Pragmas whose rows come in an order that depends on the history of the connection, or show random names.
+        private static let queryPragmas = words(
+            "foreign_key_check integrity_check quick_check table_info table_list table_xinfo")
 
         private static func words(_ text: String) -> Set<String> { Set(text.split(separator: " ").map(String.init)) }
 
@@ -73,10 +73,13 @@
         /// The facts about one statement that the authorizer has seen.
         struct Findings {
             var changesSchema = false
-            var altersTable = false
+            var alteredTable: String?
+            var changesViewOrTrigger = false
             var createdTable: String?
             var selects = false
             var usesPragma = false
+            /// The inserts, deletes and updated columns, with those of triggers and of the actions of foreign keys.
+            var writes = 0
             /// The first reason to refuse the statement.
             var refusal: SQLError?
         }
@@ -88,7 +91,14 @@
             case SQLITE_READ:
                 // The numbers of pages differ between members, so they are shown as NULL.
                 return isQuery && names == ("sqlite_master", "rootpage") ? SQLITE_IGNORE : SQLITE_OK
-            case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE, SQLITE_RECURSIVE:
+            case SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE:
+                // SQLite compiles a chain of triggers by recursion, without a limit. It reports writes to its own table
+                // when a connection first uses a virtual table, and members do that at different times.
+                if names.first != "sqlite_master" { found.writes += 1 }
+                guard found.writes > 2500 else { return SQLITE_OK }
+                found.refusal = found.refusal ?? SQLError(.limit, Self.manyWrites)
+                return SQLITE_DENY
+            case SQLITE_RECURSIVE:
                 return SQLITE_OK
             case SQLITE_SELECT:
                 found.selects = true
@@ -96,17 +106,20 @@
             case SQLITE_CREATE_TABLE, SQLITE_CREATE_INDEX, SQLITE_CREATE_TRIGGER, SQLITE_CREATE_VIEW, SQLITE_DROP_TABLE,
                 SQLITE_DROP_INDEX, SQLITE_DROP_TRIGGER, SQLITE_DROP_VIEW, SQLITE_ALTER_TABLE, SQLITE_REINDEX:
                 found.changesSchema = true
-                if action == SQLITE_ALTER_TABLE { found.altersTable = true }
+                if action == SQLITE_ALTER_TABLE { found.alteredTable = names.second }
+                if [SQLITE_CREATE_VIEW, SQLITE_CREATE_TRIGGER, SQLITE_ALTER_TABLE].contains(action) {
+                    found.changesViewOrTrigger = true
+                }
                 if action == SQLITE_CREATE_TABLE { found.createdTable = names.first }
                 return SQLITE_OK
             case SQLITE_FUNCTION:
                 // `ALTER TABLE` calls internal functions, which statements cannot call.
-                if found.altersTable, names.second.hasPrefix("sqlite_") { return SQLITE_OK }
+                if found.alteredTable != nil, names.second.hasPrefix("sqlite_") { return SQLITE_OK }
                 reason = obstacle(toFunction: names.second)
             case SQLITE_PRAGMA:
                 found.usesPragma = true
                 // `ALTER TABLE` checks the constraints of a new column with a pragma.
-                if found.altersTable, names.first == "quick_check" { return SQLITE_OK }
+                if found.alteredTable != nil, names.first == "quick_check" { return SQLITE_OK }
                 reason = obstacle(toPragma: names.first.lowercased())
             case SQLITE_TRANSACTION, SQLITE_SAVEPOINT:
                 reason = "each call is one transaction: leave out BEGIN, COMMIT, ROLLBACK and savepoints"
@@ -165,5 +178,15 @@
         static let largestRowID =
             "the row id \(Int64.max) is not allowed, because SQLite chooses the next ones at random"
         static let randomNames = "SQLite names repeated columns at random: give each column its own name"
+        static let manyWrites =
+            "the statement has more than 2500 writes, with those of triggers and foreign keys: use fewer of them"
+        static let hidingColumn =
+            "ALTER TABLE must not name a column true, false, rowid, oid or _rowid_, because an index may use that word"
+
+        /// Returns whether SQLite has drawn the name of a column, as it does from the sixth with the same name on.
+        static func isRandom(column name: String) -> Bool {
+            let digits = name.utf8.reversed().prefix { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }.count
+            return digits >= 3 && name.utf8.dropLast(digits).last == UInt8(ascii: ":")
+        }
     }
 #endif
