@@ -36,8 +36,8 @@ extension RaftEngine {
         if keepsCopy { times.snapshot = min(times.snapshot, now + 16 * options.electionTimeout.upperBound) }
     }
 
-    /// Replaces the copy with a snapshot that names the state, unless a peer receives it or needs the log after it. That
-    /// syncs the state first (rule C14).
+    /// Replaces the copy with a snapshot that names the state, unless a peer receives it or needs the log after it.
+    /// That syncs the state first (rule C14).
     mutating func removeUnusedCopy() {
         var isUsed = false
         if role == .leader {
