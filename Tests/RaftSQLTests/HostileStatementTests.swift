@@ -78,6 +78,20 @@
             #expect(try bench.reason("INSERT INTO t VALUES (0)" + String(repeating: ", (-1)", count: 3000)) == "")
         }
 
+        @Test("Depth is bounded where SQLite does not count it: after COLLATE, and through generated columns")
+        func depth() throws {
+            let bench = try Bench("CREATE TABLE t (c0)")
+            let deep = "SELECT 1" + String(repeating: " COLLATE binary", count: 5000)
+            #expect(try bench.reason(deep).contains("deeply"))
+            // The syntax error shows whether SQLite has seen the text.
+            let trigger = "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1;"
+            #expect(try bench.reason("\(trigger) \(deep); wrong; END").contains("deeply"))
+            #expect(try bench.reason("\(trigger) END; \(deep)").hasPrefix("statement 2"))
+            let sum = String(repeating: "+1", count: 500)
+            let columns = (1...10).map { "ALTER TABLE t ADD c\($0) AS (c\($0 - 1)\(sum));" }
+            #expect(try bench.reason(columns.joined()).hasPrefix("statement 10: the generated columns"))
+        }
+
         @Test("Views count with each use, also if they are created later or stand in a trigger")
         func views() throws {
             let views = (1...9).map { "CREATE VIEW v\($0) AS SELECT 1 FROM v\($0 - 1), main.v\($0 - 1) b LIMIT 1;" }

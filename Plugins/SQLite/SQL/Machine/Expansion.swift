@@ -34,8 +34,9 @@
             try check(Text(sql, isOneStatement: true), on: connection)
         }
 
-        /// Checks all views and triggers. A statement can make SQLite compile them without naming them.
+        /// Checks all tables, views and triggers. A statement can make SQLite compile them without naming them.
         mutating func checkSchema(of connection: RawConnection) throws {
+            for (_, text) in try Self.texts(ofType: "table", on: connection) { try check(text, on: connection) }
             var total = 0
             for (_, text) in try Self.texts(ofType: "view", on: connection)
                 + Self.texts(ofType: "trigger", on: connection)
@@ -50,6 +51,11 @@
 
         private mutating func check(_ text: Text, on connection: RawConnection) throws {
             (size, selects) = (0, 0)
+            // Parts without a SELECT may be generated columns. Each can use the one before.
+            let columns = text.parts.dropFirst().filter { $0.selects == 0 }
+            guard columns.reduce(0, { $0 + $1.depth + 5 }) <= Self.maximumDepth else {
+                throw SQLError(.limit, "the generated columns of a table have too many tokens: use fewer of them")
+            }
             // An unused part may be a window, and `ALTER TABLE` expands unused common table expressions too.
             for number in [0] + text.parts.indices.dropFirst().reversed() where !text.used.contains(number) {
                 try expand(number, of: text, depth: 0, on: connection)

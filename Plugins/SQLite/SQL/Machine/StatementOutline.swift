@@ -26,9 +26,10 @@
             var run = 0
             var longestRun = 0
             var innerDepth = 0
+            var collations = 0
 
-            /// SQLite itself limits the depth of one expression to 1000.
-            var depth: Int { min(longestRun, 1000) + innerDepth }
+            /// SQLite itself limits the depth of one expression to 1000, but counts anew after each `COLLATE`.
+            var depth: Int { min(longestRun, 1000 * (1 + collations)) + innerDepth }
         }
 
         /// The outer text, and then each common table expression.
@@ -41,8 +42,10 @@
         init(_ text: UnsafePointer<CChar>, isOneStatement: Bool) {
             var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
             var (previous, wasTable) = (Token.other, false)
+            // The body of a trigger has semicolons. It lasts until `; END`.
+            var (creates, isInTrigger) = (false, false)
             while size <= Expansion.maximumSize, let (token, bytes) = tokens.read() {
-                if token == .semicolon, isOneStatement {
+                if token == .semicolon, isOneStatement, !isInTrigger {
                     if size == 0 { continue } else { break }
                 }
                 size += 1 + bytes.count / 64
@@ -58,11 +61,15 @@
                     parts[group.part].selects += 1
                     group.isInFrom = false
                 case .clause, .semicolon: group.isInFrom = false
+                case .collate: group.collations += 1
+                case .create: creates = true
                 case .dot: isTable = wasTable
                 case .name, .modifier:
                     // `AS NOT MATERIALIZED (` is like `AS (`.
                     if token == .modifier, previous == .as { continue }
                     group.name = Tokenizer.name(bytes)
+                    if creates, size <= 6, group.name.elementsEqual("trigger".utf8) { isInTrigger = true }
+                    if previous == .semicolon, group.name.elementsEqual("end".utf8) { isInTrigger = false }
                     isTable =
                         previous == .from || previous == .in || previous == .dot && wasTable
                         || group.isInFrom && (previous == .comma || previous == .open)
@@ -95,7 +102,7 @@
 
     private enum Token {
         case open, close, comma, dot, semicolon, name, other
-        case from, `in`, `as`, select, clause, modifier
+        case from, `in`, `as`, select, clause, modifier, collate, create
     }
 
     /// Splits a text where SQLite's `sqlite3GetToken` does, as far as names, quotes and comments are concerned.
@@ -106,6 +113,7 @@
         private static let keywords: [(word: [UInt8], token: Token)] = [
             ("from", Token.from), ("join", .from), ("in", .in), ("as", .as), ("select", .select), ("values", .select),
             ("where", .clause), ("group", .clause), ("order", .clause), ("not", .modifier), ("materialized", .modifier),
+            ("collate", .collate), ("create", .create),
         ].map { (Array($0.utf8), $1) }
 
         /// Returns a name without its quotes, in lower case. Different names may give the same result.
