@@ -52,11 +52,10 @@ struct PackedRows: ~Copyable {
         return UnsafeRawBufferPointer(start: base + start, count: Int(offsets[range.upperBound]) - start)
     }
 
-    /// Returns the index of the first row in `range` whose key is not below `key`, and whether it is equal. The rows
-    /// must be sorted.
-    func search(_ key: UnsafeRawBufferPointer, in range: Range<Int>) -> (index: Int, isFound: Bool) {
-        precondition(range.lowerBound >= 0 && range.upperBound <= count)
-        var (low, high) = (range.lowerBound, range.upperBound)
+    /// Returns the index of the first row from `first` on whose key is not below `key`, and whether it is equal. The
+    /// rows must be sorted.
+    func search(_ key: UnsafeRawBufferPointer, from first: Int = 0) -> (index: Int, isFound: Bool) {
+        var (low, high) = (first, count)
         while low < high {
             let middle = (low &+ high) &>> 1
             let order = Row(start: base + Int(offsets[middle]), largeSlot: nil).key.compare(to: key)

@@ -5,7 +5,7 @@
 /// trees share, and thus perhaps two threads, is copied and never changes again.
 final class TreeNode: @unchecked Sendable {
     /// The maximum number of rows.
-    static var capacity: Int { KeyHints.capacity }
+    static var capacity: Int { 32 }
     /// The minimum number of rows, except in the root.
     static var minimum: Int { capacity / 4 }
 
@@ -18,15 +18,13 @@ final class TreeNode: @unchecked Sendable {
     @exclusivity(unchecked) private(set) var count = 0
     /// No key below was created or deleted after this revision.
     @exclusivity(unchecked) private(set) var changedAt: Revision = 0
-    /// The index of `rows`. It is not valid while the node is overfull, and a split follows at once then.
-    @exclusivity(unchecked) private var hints = KeyHints()
 
     /// Creates an empty leaf.
     init() { rows = PackedRows() }
 
     init(copying node: TreeNode) {
         rows = PackedRows(0..<node.rows.count, of: node.rows)
-        (children, count, changedAt, hints) = (node.children, node.count, node.changedAt, node.hints)
+        (children, count, changedAt) = (node.children, node.count, node.changedAt)
     }
 
     /// Creates a root with two children.
@@ -44,7 +42,7 @@ final class TreeNode: @unchecked Sendable {
 
     func find(_ key: UnsafeRawBufferPointer) -> Row? {
         guard isLeaf else { return children[child(for: key)].find(key) }
-        let (index, isFound) = search(key)
+        let (index, isFound) = rows.search(key)
         return isFound ? rows[index] : nil
     }
 
@@ -70,19 +68,16 @@ final class TreeNode: @unchecked Sendable {
         return range.reduce(0) { $0 + children[$1].count(bounds.of($1, in: range), at: revision, existed: existed) }
     }
 
-    @inline(__always)
-    private func search(_ key: UnsafeRawBufferPointer) -> (index: Int, isFound: Bool) { hints.search(key, in: rows) }
-
     /// Returns the index of the child in which `key` belongs. The first child also takes keys below its own.
     private func child(for key: UnsafeRawBufferPointer) -> Int {
-        let (index, isFound) = search(key)
+        let (index, isFound) = rows.search(key, from: 1)
         return isFound ? index : index - 1
     }
 
     /// Returns the rows that are within `bounds`, or the children that may have such rows.
     private func indices(in bounds: RowTree.Bounds) -> Range<Int> {
-        let lower = bounds.lower.map { isLeaf ? search($0).index : child(for: $0) } ?? 0
-        let upper = bounds.upper.map { isLeaf ? search($0).index : child(for: $0) + 1 } ?? rows.count
+        let lower = bounds.lower.map { isLeaf ? rows.search($0).index : child(for: $0) } ?? 0
+        let upper = bounds.upper.map { isLeaf ? rows.search($0).index : child(for: $0) + 1 } ?? rows.count
         return lower..<max(lower, upper)
     }
 
@@ -92,11 +87,8 @@ final class TreeNode: @unchecked Sendable {
     {
         let effect: RowTree.Effect
         if isLeaf {
-            let (index, isFound) = search(key)
-            let before = rows.count
+            let (index, isFound) = rows.search(key)
             effect = body(&rows, index, isFound)
-            if rows.count > before { hints.insert(at: index, of: rows) }
-            if rows.count < before { hints.remove(at: index, of: rows) }
         } else {
             let index = child(for: key)
             let child = uniqueChild(index)
@@ -131,8 +123,6 @@ final class TreeNode: @unchecked Sendable {
         }
         upper.changedAt = changedAt
         count -= upper.count
-        renewHints()
-        upper.renewHints()
         return upper
     }
 
@@ -145,8 +135,6 @@ final class TreeNode: @unchecked Sendable {
         lower.children += upper.children
         lower.count += upper.count
         lower.changedAt = max(lower.changedAt, upper.changedAt)
-        renewHints()
-        lower.renewHints()
         if lower.isOverfull { insert(lower.split(after: nil), at: index + 1) }
     }
 
@@ -160,11 +148,7 @@ final class TreeNode: @unchecked Sendable {
     private func insert(_ child: TreeNode, at index: Int) {
         rows.write(at: index, key: child.rows[0].key)
         children.insert(child, at: index)
-        renewHints()
     }
-
-    /// Indexes the rows again. The key of the first child does not count, and may be out of order.
-    private func renewHints() { hints = KeyHints(of: rows, from: isLeaf ? 0 : 1) }
 }
 
 extension RowTree.Bounds {
