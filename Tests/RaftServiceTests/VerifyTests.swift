@@ -53,6 +53,7 @@ private final class Trio<Machine: StateMachine> {
         var options = RaftOptions()
         // Long enough for a busy host, and short enough to form a cluster quickly.
         options.electionTimeout = .milliseconds(400) ... .milliseconds(600)
+        options.snapshotPinned = 0
         let sink = MemorySink()
         events[id] = sink
         nodes[id] = try await Raft.start(
