@@ -101,7 +101,9 @@ private final class UpgradeBench: @unchecked Sendable {
             cluster.raft(node)?.read(
                 .stale,
                 completion: { result in
-                    guard let machine = try? result.get().machine, let view = try? machine.snapshot() else { return }
+                    guard let machine = try? result.get().visible.machine, let view = try? machine.snapshot() else {
+                        return
+                    }
                     states.value.append((try? view.bytes()) ?? [])
                 })
         }
