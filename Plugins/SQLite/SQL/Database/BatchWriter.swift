@@ -17,6 +17,7 @@
         private(set) var loggedPages = 0
         private let connection: RawConnection
         private let path: String
+        private let mayDeferForeignKeys: Bool
         /// Whether the open transaction has commands that a rollback would lose.
         private var hasCommands = false
         /// Whether a commit is this object's own. Any other one would store half a batch, without the records.
@@ -26,9 +27,10 @@
         private var deferredKeys = DeferredKeys()
 
         /// Takes over the hooks of a connection, until `close`.
-        init(_ handle: OpaquePointer, at path: String) {
+        init(_ handle: OpaquePointer, at path: String, mayDeferForeignKeys: Bool) {
             connection = RawConnection(borrowing: handle)
             self.path = path
+            self.mayDeferForeignKeys = mayDeferForeignKeys
             installHooks()
         }
 
@@ -145,7 +147,7 @@
             var result = checked(Result { try CommandInputs.$current.withValue(inputs, operation: body) }, inputs)
             if wasRolledBack || wasCommitDenied { throw errorAfterRollback(result, isSetup: isSetup) }
             // SQLite itself resets this only when the transaction ends.
-            if try connection.run("PRAGMA defer_foreign_keys") != 0 {
+            if mayDeferForeignKeys, try connection.run("PRAGMA defer_foreign_keys") != 0 {
                 try connection.execute("PRAGMA defer_foreign_keys = OFF")
             }
             if case .success = result, try deferredKeys.isCountNegative(on: connection) {

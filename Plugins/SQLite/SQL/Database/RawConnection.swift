@@ -15,6 +15,8 @@
         /// The type that the closure of a read gets.
         associatedtype Reader
 
+        /// Whether a command can run `PRAGMA defer_foreign_keys`. SQLite compiles the check for it each time.
+        static var mayDeferForeignKeys: Bool { get }
         /// The `sqlite3` object. It is valid until ``close()``.
         var handle: OpaquePointer { get }
         /// Runs `body` in a read transaction that has already pinned the last commit.
@@ -22,6 +24,10 @@
         /// Drops what is cached about the schema, because changes were undone.
         func forgetSchema()
         func close()
+    }
+
+    extension DatabaseConnection {
+        public static var mayDeferForeignKeys: Bool { true }
     }
 
     /// A connection on SQLite's C interface. All its errors are of the type ``SQLiteFailure``.

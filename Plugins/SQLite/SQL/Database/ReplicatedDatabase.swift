@@ -94,7 +94,8 @@
 
         private func startWriting(_ files: DatabaseFiles) throws {
             let connection = try connect(DatabaseFiles.uri(of: files.path) + "?vfs=\(CommandInputs.fileSystem)", false)
-            let writer = BatchWriter(connection.handle, at: path)
+            let writer = BatchWriter(
+                connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
             do {
                 try writer.setUp()
                 try files.syncFolder()

@@ -71,6 +71,7 @@
                 }, pointer)
         }
 
+        static var mayDeferForeignKeys: Bool { false }
         var handle: OpaquePointer { raw.handle }
         func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
             try raw.read { _ in
