@@ -34,7 +34,9 @@
         static func running(duration: Double, spares: Int, _ body: (SQLCluster) async throws -> Void) async throws {
             var parameters = BenchTable.durable(clients: 1, duration: duration)
             parameters.tracing.sink = .raftd
-            try await LoadedCluster.empty(parameters, settings: ["machine.module": "sql"], spares: spares) {
+            // Eight queries share the cores, and SQLite's lock for allocations.
+            let settings = ["machine.module": "sql", "machine.sql.queryTimeout": "300s"]
+            try await LoadedCluster.empty(parameters, settings: settings, spares: spares) {
                 let cluster = SQLCluster(loaded: $0)
                 try await cluster.processes.settledLeader()
                 try await cluster.execute([SQLStatement(schema), SQLStatement(insert, [.blob(value)])])
