@@ -70,6 +70,26 @@
             #expect(throws: StorageError.self) { try SQLiteSnapshot.export(source(of: snapshot), to: one.path) }
         }
 
+        @Test("A damaged database is not copied, and takes no further commit (S11)")
+        func damagedDatabase() throws {
+            let one = try OpenStore()
+            for _ in 1...3 { try one.commit(Self.fill) }
+            let root = try one.store.answer("SELECT rootpage FROM sqlite_schema WHERE name = 'item'")
+            one.store.close()
+            var file = try Data(contentsOf: URL(filePath: one.path))
+            let start = (try #require(Int(root[0])) - 1) * 4096
+            file.replaceSubrange(start..<start + 4096, with: repeatElement(0xa5, count: 4096))
+            try file.write(to: URL(filePath: one.path))
+
+            let store = SQLiteStore(Scripts(), at: one.path)
+            _ = try store.open()
+            defer { store.close() }
+            let view = try #require(try store.snapshot())
+            let error = #expect(throws: (any Error).self) { try bytes(view.write) }
+            #expect("\(error as Any)".contains("is damaged"))
+            #expect(throws: (any Error).self) { try store.commit([]) }
+        }
+
         @Test("A snapshot with a wrong header or page number is refused, and leaves no file", arguments: 0..<20)
         func damagedSnapshot(offset: Int) throws {
             let one = try OpenStore()

@@ -7,6 +7,13 @@
     final class ViewCounter: Sendable {
         let count = Atomic(0)
         let isClosed = Atomic(false)
+        /// The damage that a view has found in the file.
+        let damage = Mutex<DatabaseDamage?>(nil)
+    }
+
+    /// The error for a database that is damaged. It halts the state machine, so that another member leads.
+    struct DatabaseDamage: Error, CustomStringConvertible {
+        let description: String
     }
 
     /// One commit of a database, which a read transaction keeps until the view is released (rule S11).
@@ -32,7 +39,33 @@
         deinit { views.count.subtract(1, ordering: .relaxed) }
 
         func write(to sink: SnapshotSink) throws {
-            try use { try SQLiteSnapshot.write($0, to: sink, check: checkIsOpen) }
+            try use { connection in
+                try checkPages(on: connection)
+                try SQLiteSnapshot.write(connection, to: sink, check: checkIsOpen)
+            }
+        }
+
+        /// Throws if the structure of the file is damaged. A copy would pass that on to backups and other members.
+        private func checkPages(on connection: RawConnection) throws {
+            let finding: String
+            do {
+                try connection.execute("PRAGMA ignore_check_constraints = ON")
+                finding = try connection.withStatement("PRAGMA quick_check(1)") { try $0.step() ? $0.text(at: 0) : "" }
+                // Findings about rows may come from the collations that this connection lacks.
+                guard finding.hasPrefix("*** in database") else { return }
+            } catch let failure as SQLiteFailure {
+                // Other errors may come from the functions that it lacks.
+                guard failure.code & 0xff == SQLITE_CORRUPT else { return }
+                throw report(failure.description)
+            }
+            throw report(finding.split(separator: "\n").dropFirst().joined(separator: "; "))
+        }
+
+        private func report(_ finding: String) -> DatabaseDamage {
+            let damage = DatabaseDamage(
+                description: "\(path) is damaged (\(finding)): move it away, and the node gets a copy from the leader")
+            views.damage.withLock { $0 = damage }
+            return damage
         }
 
         private func use(_ body: (RawConnection) throws -> Void) throws {

@@ -189,6 +189,7 @@
 
         public func commit(_ changes: [StateRecord]) throws {
             try use { writing in
+                if let damage = writing.views.damage.withLock({ $0 }) { throw damage }
                 try beginIfNeeded(writing)
                 try writing.checkpointer.check()
                 try writing.writer.commit(changes)
