@@ -36,7 +36,9 @@ package struct RestoreSource {
                 .misuse, "\(path) does not say which version of the state machine wrote it: restore a backup instead")
         }
         guard id.size > 0 else {
-            throw StorageError(.misuse, "\(path) is the snapshot of a witness, and has no state: use another node's")
+            throw StorageError(
+                .misuse,
+                "\(path) has no state, because its node is a witness or keeps its state in a database: use a backup")
         }
         var configuration = LoggedMembership.none
         configuration.membership.versions = release.versions
