@@ -48,6 +48,7 @@
                     for id in victims { try cluster.start(id) }
                     load = try await sent
                 }
+                load = try await forceCopy(in: cluster, load)
 
                 try await cluster.settledLeader()
                 var states: [[SQLResult]] = []
@@ -67,6 +68,20 @@
                         + "chance; \(faults) faults, \(cuts) of them power cuts that lost \(lostWrites) writes; "
                         + "\(copies.reduce(0, +)) copies installed; \(rows) rows")
                 #expect(lostWrites > 0 && copies.contains { $0 > 0 } && load.refused > 0 && load.noise > 0)
+            }
+
+            /// Has a node miss more entries than the others keep. The random faults do that only sometimes.
+            private func forceCopy(in cluster: ProcessCluster, _ load: Load) async throws -> Load {
+                cluster.kill([3])
+                let load = try await load.sending(30)
+                let end = try await cluster.wait(for: cluster.leader()).commitIndex
+                for id in [1, 2] {
+                    try await cluster.wait(for: id, "applies") { $0.appliedIndex >= end }
+                    let member = try cluster.client([id], followsLeader: false, timeout: .seconds(120))
+                    _ = try await member.snapshot(compacting: true)
+                }
+                try cluster.start(3)
+                return load
             }
 
             private func start() async throws -> ProcessCluster {
