@@ -20,6 +20,9 @@ struct OutputsTests {
                 seen.append(count)
             }
             #expect(seen == [1, 2, 3])
+        }
+        // Only now: without a quorum, the last member might never learn that the commands are committed.
+        for (raft, outputs) in outputs {
             await raft.shutdown()
             for await event in outputs { Issue.record("\(event) after the last command") }
         }
