@@ -3,7 +3,7 @@
 // conditions are package traits. For example, the trait `MaxTraceLevelInfo` removes all calls of `trace` and `debug`.
 extension RaftTracer {
     /// The lowest level that is compiled into the program, or nil if no level is.
-    public static var compiledLevel: TraceLevel? {
+    package static var compiledLevel: TraceLevel? {
         #if MaxTraceLevelNone
             nil
         #elseif MaxTraceLevelCritical

@@ -8,7 +8,7 @@ extension RaftTracer {
     }
 
     /// The lowest level that the sink receives from each module. Events without a module have an empty module name.
-    public var levels: [(module: String, level: TraceLevel)] {
+    package var levels: [(module: String, level: TraceLevel)] {
         core.all.compactMap { scope in
             TraceLevel(rawValue: scope.level.load(ordering: .relaxed)).map { (scope.module, $0) }
         }
@@ -34,7 +34,7 @@ extension RaftTracer {
     }
 
     /// The flight recorder, which receives events of all levels.
-    public var recorder: FlightRecorder? { core.recorder }
+    package var recorder: FlightRecorder? { core.recorder }
 
     /// The number of events that the sink has dropped, or nil if it does not count them.
     public var droppedRecords: Int? { core.sink.droppedRecords }

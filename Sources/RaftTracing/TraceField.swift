@@ -28,11 +28,11 @@ public struct TraceField: Sendable {
     /// The id of the node that recorded the event.
     @inlinable public static func node(_ id: UInt64) -> TraceField { TraceField("raft.node", .uint(id), position: 2) }
     /// The cluster's identity, which was chosen when the cluster was formed.
-    @inlinable public static func identity(_ id: String) -> TraceField {
+    @inlinable package static func identity(_ id: String) -> TraceField {
         TraceField("raft.identity", .string(id), position: 3)
     }
     /// The Raft group, on a node that runs several groups.
-    @inlinable public static func group(_ id: UInt32) -> TraceField {
+    @inlinable package static func group(_ id: UInt32) -> TraceField {
         TraceField("raft.group", .uint(UInt64(id)), position: 4)
     }
     /// The term in which the event happened.
@@ -40,7 +40,7 @@ public struct TraceField: Sendable {
         TraceField("raft.term", .uint(term), position: 5)
     }
     /// The role of the node that recorded the event, such as `leader` or `follower`.
-    @inlinable public static func role(_ role: String) -> TraceField {
+    @inlinable package static func role(_ role: String) -> TraceField {
         TraceField("raft.role", .string(role), position: 6)
     }
     /// A log index.
@@ -62,23 +62,23 @@ public struct TraceField: Sendable {
         TraceField("raft.count", .int(Int64(count)), position: 11)
     }
     /// The name of a message between nodes, or of a client's request.
-    @inlinable public static func message(_ name: String) -> TraceField {
+    @inlinable package static func message(_ name: String) -> TraceField {
         TraceField("raft.message", .string(name), position: 12)
     }
     /// A new state, such as `probe`, `replicate` or `snapshot`.
-    @inlinable public static func state(_ state: String) -> TraceField {
+    @inlinable package static func state(_ state: String) -> TraceField {
         TraceField("raft.state", .string(state), position: 13)
     }
     /// The outcome of a client's request: `done`, `rejected` or `unknown`.
-    @inlinable public static func outcome(_ outcome: String) -> TraceField {
+    @inlinable package static func outcome(_ outcome: String) -> TraceField {
         TraceField("raft.outcome", .string(outcome), position: 14)
     }
     /// The name of a module that has its own trace level.
-    @inlinable public static func module(_ name: String) -> TraceField {
+    @inlinable package static func module(_ name: String) -> TraceField {
         TraceField("raft.module", .string(name), position: 15)
     }
     /// A trace level.
-    @inlinable public static func level(_ level: TraceLevel) -> TraceField {
+    @inlinable package static func level(_ level: TraceLevel) -> TraceField {
         TraceField("raft.level", .string(level.name), position: 16)
     }
     /// A size in bytes.

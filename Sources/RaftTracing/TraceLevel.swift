@@ -45,7 +45,7 @@ public enum TraceLevel: UInt8, Comparable, CaseIterable, Sendable {
     }
 
     /// Creates a level from a syslog priority, 0 (emergency) to 7 (debug). Returns nil for other numbers.
-    public init?(syslogPriority: Int) {
+    package init?(syslogPriority: Int) {
         switch syslogPriority {
         case 0...2: self = .critical
         case 3: self = .error

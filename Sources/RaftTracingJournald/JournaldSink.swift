@@ -50,7 +50,7 @@ public final class JournaldSink: TraceSink {
     }
 
     /// Whether systemd sends the standard error of this process to the journal (`JOURNAL_STREAM`).
-    public static var standardErrorIsJournal: Bool {
+    package static var standardErrorIsJournal: Bool {
         isJournal(getenv("JOURNAL_STREAM").map { String(cString: $0) }, STDERR_FILENO)
     }
 

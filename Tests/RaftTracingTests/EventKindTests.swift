@@ -34,7 +34,7 @@ struct EventKindTests {
         ].flatMap { topic in
             let source = try #require(readFile(root + "Sources/RaftTracing/Kinds/EventKind+\(topic).swift"))
             return source.split(separator: "\n").compactMap { line -> String? in
-                line.firstMatch(of: /public static var (\w+): EventKind/).map { String($0.output.1) }
+                line.firstMatch(of: /package static var (\w+): EventKind/).map { String($0.output.1) }
             }
         }
         let listed = EventKind.all.map(\.swiftName)

@@ -44,7 +44,8 @@ extension PackageTemplate {
                     defer { try? FileManager.default.removeItem(at: file) }
                     for message in ["first", "second\\nline"] {
                         let sink = try \(type)Sink(path: file.path)
-                        sink.record(TraceEvent(level: .info, kind: .nodeStarted, message: message, time: 0))
+                        let kind = EventKind("test.happened", id: "", level: .info, "A test ran.")
+                        sink.record(TraceEvent(level: .info, kind: kind, message: message, time: 0))
                         sink.flush()
                     }
                     let text = try String(contentsOf: file, encoding: .utf8)

@@ -1,37 +1,37 @@
 // Events of clients and their sessions.
 extension EventKind {
-    @inlinable public static var listenerStarted: EventKind {
+    @inlinable package static var listenerStarted: EventKind {
         EventKind(
             "raft.listener.started", id: "26af16e86f8b4c3982fcd1244a89cd09", level: .info, fields: "address",
             "The node accepts connections at an address.")
     }
 
-    @inlinable public static var listenerRemoved: EventKind {
+    @inlinable package static var listenerRemoved: EventKind {
         EventKind(
             "raft.listener.removed", id: "52cede13487348a99ce86909bb669b0b", level: .warning, fields: "address",
             "Another program removed a socket file of the node. The node creates it again.")
     }
 
-    @inlinable public static var clientConnected: EventKind {
+    @inlinable package static var clientConnected: EventKind {
         EventKind(
             "raft.client.connected", id: "b8df0eeb45a841cbb89bca4930d732fc", level: .debug, fields: "address",
             "A client connected.")
     }
 
-    @inlinable public static var clientRefused: EventKind {
+    @inlinable package static var clientRefused: EventKind {
         EventKind(
             "raft.client.refused", id: "e0abe526b1d943ae825a3cb91689754a", level: .notice,
             fields: "address reason count",
             "A client was refused. The reason says why.")
     }
 
-    @inlinable public static var sessionOpened: EventKind {
+    @inlinable package static var sessionOpened: EventKind {
         EventKind(
             "raft.session.opened", id: "5ad5d9a4f2e84d0fb2be7b9d1bd0c1b7", level: .debug, fields: "index",
             "A client session was opened.")
     }
 
-    @inlinable public static var sessionExpired: EventKind {
+    @inlinable package static var sessionExpired: EventKind {
         EventKind(
             "raft.session.expired", id: "0f5f0c1b1f0b4d1f9f1e6d2c8f8b7a43", level: .info, fields: "count index",
             "Client sessions expired, or were closed to make room. Their clients must open new ones.")

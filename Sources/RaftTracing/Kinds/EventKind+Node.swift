@@ -1,97 +1,97 @@
 // Events of the process and its settings.
 extension EventKind {
-    @inlinable public static var nodeStarted: EventKind {
+    @inlinable package static var nodeStarted: EventKind {
         EventKind(
             "raft.node.started", id: "5d2535a372584ed4877f5b2ed8e305c5", level: .notice,
             "The node has started.")
     }
 
-    @inlinable public static var nodeStopping: EventKind {
+    @inlinable package static var nodeStopping: EventKind {
         EventKind(
             "raft.node.stopping", id: "1396cbb5cdca49ed83e3f7f60ac2c1a5", level: .notice,
             "The node is shutting down.")
     }
 
-    @inlinable public static var nodeStopped: EventKind {
+    @inlinable package static var nodeStopped: EventKind {
         EventKind(
             "raft.node.stopped", id: "dceafc480b4f4de58b06b2260db6c0d9", level: .notice,
             "The node has shut down.")
     }
 
-    @inlinable public static var configurationIgnored: EventKind {
+    @inlinable package static var configurationIgnored: EventKind {
         EventKind(
             "raft.configuration.ignored", id: "b95a15d12e3a42278b3a7f651b44ed96", level: .warning,
             fields: "peer reason",
             "A setting has no effect. The reason says why.")
     }
 
-    @inlinable public static var configurationHint: EventKind {
+    @inlinable package static var configurationHint: EventKind {
         EventKind(
             "raft.configuration.hint", id: "218d5f97d40a44ef9b55a5c62a73926f", level: .notice, fields: "reason",
             "A setting is allowed, but may not be what was intended.")
     }
 
-    @inlinable public static var levelChanged: EventKind {
+    @inlinable package static var levelChanged: EventKind {
         EventKind(
             "raft.level.changed", id: "20c376d753e04b57abfd5c2e5ada3853", level: .notice, fields: "level module",
             "The trace level was changed while the node runs.")
     }
 
-    @inlinable public static var configurationReloaded: EventKind {
+    @inlinable package static var configurationReloaded: EventKind {
         EventKind(
             "raft.configuration.reloaded", id: "4f8459754a1b49cb9940dd201c174f04", level: .notice,
             "The settings were read again. Some of them take effect only at the next start.")
     }
 
-    @inlinable public static var configurationRefused: EventKind {
+    @inlinable package static var configurationRefused: EventKind {
         EventKind(
             "raft.configuration.refused", id: "685b290b8acf47c6a3b17b92597369ce", level: .error, fields: "reason",
             "The settings were read again and are invalid. The node keeps the old ones. Correct them and reload.")
     }
 
-    @inlinable public static var certificatesReplaced: EventKind {
+    @inlinable package static var certificatesReplaced: EventKind {
         EventKind(
             "raft.certificates.replaced", id: "93c7a900b10640a5b1cddb2387802b1c", level: .notice,
             "New certificates are in use. Connections that were made with the old ones end within the set time.")
     }
 
-    @inlinable public static var certificatesRefused: EventKind {
+    @inlinable package static var certificatesRefused: EventKind {
         EventKind(
             "raft.certificates.refused", id: "75ca1c1bd1f9402f8359b9430106e947", level: .error, fields: "reason",
             "The files of the certificates have changed and are invalid. The node keeps the old certificates.")
     }
 
-    @inlinable public static var certificateExpiring: EventKind {
+    @inlinable package static var certificateExpiring: EventKind {
         EventKind(
             "raft.certificate.expiring", id: "0e8ec24aef7f49ce8bfa11e00b98cfbe", level: .warning, fields: "reason",
             "A certificate or an authority in use expires soon or is not valid. Replace it; the node loads it.")
     }
 
-    @inlinable public static var watchdogWithheld: EventKind {
+    @inlinable package static var watchdogWithheld: EventKind {
         EventKind(
             "raft.watchdog.withheld", id: "496f2ca82eab4fc79794b0901bf0d1a0", level: .error, fields: "reason",
             "A part of the node makes no progress. If this lasts, systemd restarts the node. Check its disk.")
     }
 
-    @inlinable public static var watchdogResumed: EventKind {
+    @inlinable package static var watchdogResumed: EventKind {
         EventKind(
             "raft.watchdog.resumed", id: "fdbf9d9cacf24676b853178bd06adca9", level: .notice,
             "All parts of the node make progress again.")
     }
 
-    @inlinable public static var handoverFailed: EventKind {
+    @inlinable package static var handoverFailed: EventKind {
         EventKind(
             "raft.handover.failed", id: "e3a8d9053733453491be5869d4f98576", level: .warning, fields: "reason",
             "The leader was stopped, and no other node took over in time. An election follows.")
     }
 
-    @inlinable public static var recordsDropped: EventKind {
+    @inlinable package static var recordsDropped: EventKind {
         EventKind(
             "raft.records.dropped", id: "c5efe699b5af4a558dc9e9570597b577", level: .warning, fields: "count",
             "Trace records were dropped, because there were too many or their destination was too slow.")
     }
 
-    @inlinable public static var spanEnded: EventKind {
+    @inlinable package static var spanEnded: EventKind {
         EventKind(
             "raft.span.ended", id: "b3252a5c063e4bd08779b245369829f5", level: .info,
             fields: "span nanoseconds parent reason",

@@ -1,62 +1,62 @@
 // Events of peers and their connections.
 extension EventKind {
-    @inlinable public static var peerConnected: EventKind {
+    @inlinable package static var peerConnected: EventKind {
         EventKind(
             "raft.peer.connected", id: "59f3b4d54fd8468a944830927ca20c93", level: .info, fields: "peer address",
             "This node and a peer are connected, and the handshake was accepted.")
     }
 
-    @inlinable public static var peerDisconnected: EventKind {
+    @inlinable package static var peerDisconnected: EventKind {
         EventKind(
             "raft.peer.disconnected", id: "9dbf4596f90f447eb7829b46c621bbb2", level: .info,
             fields: "peer address reason",
             "The connection to a peer ended. The node tries again after an increasing delay.")
     }
 
-    @inlinable public static var peerRefused: EventKind {
+    @inlinable package static var peerRefused: EventKind {
         EventKind(
             "raft.peer.refused", id: "863a93b6b9b246e69a77117cda39cdf3", level: .warning, fields: "peer address reason",
             "A peer was refused: it is in another cluster, is not a member, or has a former incarnation.")
     }
 
-    @inlinable public static var peerUndialled: EventKind {
+    @inlinable package static var peerUndialled: EventKind {
         EventKind(
             "raft.peer.undialled", id: "3267e3fd7729409bb5a343ffc7c00808", level: .warning, fields: "peer address",
             "A peer is connected to the leader, which cannot connect to it. The peer cannot forward commands.")
     }
 
-    @inlinable public static var peerSuspect: EventKind {
+    @inlinable package static var peerSuspect: EventKind {
         EventKind(
             "raft.peer.suspect", id: "db09f68d83ec4ab9b24463cdf950353c", level: .error, fields: "peer index",
             "A peer no longer has entries that it acknowledged. Its data may be lost, outdated or damaged.")
     }
 
-    @inlinable public static var peerFull: EventKind {
+    @inlinable package static var peerFull: EventKind {
         EventKind(
             "raft.peer.full", id: "33d235a9aead83ba20aa79ad300e5ca3", level: .warning, fields: "peer",
             "The disk of a peer is full. The peer receives no entries, and leadership is not handed over to it.")
     }
 
-    @inlinable public static var peerRoom: EventKind {
+    @inlinable package static var peerRoom: EventKind {
         EventKind(
             "raft.peer.room", id: "a342488c1c313593ee681f08e7ad533f", level: .info, fields: "peer",
             "The disk of a peer has free space again. The peer receives entries.")
     }
 
-    @inlinable public static var handshakeFailed: EventKind {
+    @inlinable package static var handshakeFailed: EventKind {
         EventKind(
             "raft.handshake.failed", id: "7497dab11bd0449088b063df0e790238", level: .warning, fields: "reason",
             "A connection was closed because its handshake was invalid. Another program may use the address.")
     }
 
-    @inlinable public static var frameRefused: EventKind {
+    @inlinable package static var frameRefused: EventKind {
         EventKind(
             "raft.frame.refused", id: "6a91d71062964effb3b1b44239f7ad72", level: .warning,
             fields: "peer address reason",
             "A connection was closed because a received frame was damaged or too large.")
     }
 
-    @inlinable public static var peerAmnesiac: EventKind {
+    @inlinable package static var peerAmnesiac: EventKind {
         EventKind(
             "raft.peer.amnesiac", id: "5b4df5a57028511869d1fbaf68a4398c", level: .error, fields: "reason",
             "A peer has less data than before: its data was rolled back or copied. Its messages are ignored.")

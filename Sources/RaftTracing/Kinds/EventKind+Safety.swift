@@ -1,48 +1,48 @@
 // Events about violations of the protocol and lost data.
 extension EventKind {
-    @inlinable public static var protocolViolation: EventKind {
+    @inlinable package static var protocolViolation: EventKind {
         EventKind(
             "raft.protocol.violation", id: "23aa61e7b319474f835af14b3140d995", level: .error, fields: "reason",
             "A peer sent a message that the protocol does not allow. It was ignored. Please report this record.")
     }
 
-    @inlinable public static var messageIgnored: EventKind {
+    @inlinable package static var messageIgnored: EventKind {
         EventKind(
             "raft.message.ignored", id: "95e625e4dda74c70ac19a8d791835199", level: .debug, fields: "peer reason",
             "A message was ignored: it is for another group, or its sender is no longer a member.")
     }
 
-    @inlinable public static var messageRefused: EventKind {
+    @inlinable package static var messageRefused: EventKind {
         EventKind(
             "raft.message.refused", id: "da15e8a4ea794cb48fd216259fe95d02", level: .error, fields: "peer bytes",
             "A message to a peer is larger than the transport allows and was dropped. Configure smaller batches.")
     }
 
-    @inlinable public static var nodeFenced: EventKind {
+    @inlinable package static var nodeFenced: EventKind {
         EventKind(
             "raft.node.fenced", id: "65973a8c84df47d193a17deea0bc9082", level: .critical, fields: "reason",
             "This node stopped after an error, to protect the cluster's data. The reason says what to do.")
     }
 
-    @inlinable public static var nodeAmnesiac: EventKind {
+    @inlinable package static var nodeAmnesiac: EventKind {
         EventKind(
             "raft.node.amnesiac", id: "fa727f9f1f4dc3d307318a2e09d3d3a8", level: .error, fields: "reason",
             "This node's data is lost, outdated or a copy. It returns as a learner. Check its disk, then promote it.")
     }
 
-    @inlinable public static var nodeDisowned: EventKind {
+    @inlinable package static var nodeDisowned: EventKind {
         EventKind(
             "raft.node.disowned", id: "eb7c355955a64fbdbd81eed1d3ad8df1", level: .critical, fields: "reason",
             "This node's data is older than a peer remembers. It stops, and joins as a new member when restarted.")
     }
 
-    @inlinable public static var machineHalted: EventKind {
+    @inlinable package static var machineHalted: EventKind {
         EventKind(
             "raft.machine.halted", id: "de8311d1037d41708a6c073dcd6efb8f", level: .error, fields: "index reason",
             "The state machine cannot apply an entry. The node votes and stores as before. Start a corrected program.")
     }
 
-    @inlinable public static var machineResumed: EventKind {
+    @inlinable package static var machineResumed: EventKind {
         EventKind(
             "raft.machine.resumed", id: "db6b8b437b1e43c2822f233a46059cef", level: .notice, fields: "index",
             "The state machine was restored from a snapshot that covers the entry that it could not apply. It runs "
@@ -50,19 +50,19 @@ extension EventKind {
         )
     }
 
-    @inlinable public static var machineCrashed: EventKind {
+    @inlinable package static var machineCrashed: EventKind {
         EventKind(
             "raft.machine.crashed", id: "c2b1459160a64771826de51a2e2bd1c8", level: .warning, fields: "index count",
             "The process crashed while it applied this entry. After 3 such crashes, the state machine halts.")
     }
 
-    @inlinable public static var stateDiffers: EventKind {
+    @inlinable package static var stateDiffers: EventKind {
         EventKind(
             "raft.state.differs", id: "ad8cbd28ee6b44dba424abbaaf5c3042", level: .critical, fields: "index",
             "This node's state differs from that of other members. raftctl verify says how to replace it.")
     }
 
-    @inlinable public static var timerStuck: EventKind {
+    @inlinable package static var timerStuck: EventKind {
         EventKind(
             "raft.timer.stuck", id: "121eb247175541cfac8dafc2dbbdb940", level: .warning, fields: "count reason",
             "The commands of the state machine's timer do not change its deadline. The leader slows it down."

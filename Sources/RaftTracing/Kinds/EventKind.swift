@@ -1,6 +1,6 @@
-/// A kind of event, such as ``roleChanged``. Filters, alerts and catalogues refer to it.
+/// A kind of event, such as `raft.role.changed`. Filters, alerts and catalogues refer to it.
 ///
-/// The kinds of this package are static members. Plugins can define more.
+/// <doc:Events> lists the kinds of this package. Recognise one by its ``name``. Plugins can define more.
 public struct EventKind: Hashable, Sendable {
     /// The name, such as `raft.role.changed`.
     public let name: String

@@ -5,7 +5,7 @@ public protocol TraceSink: Sendable {
     /// Writes an event, or adds it to a queue.
     ///
     /// This method must not block, because it is called on the threads of the Raft protocol. A sink that is too slow
-    /// drops events, counts them, and later reports them with one ``EventKind/recordsDropped``.
+    /// drops events, counts them, and later reports them with one ``TraceEvent/recordsDropped(_:because:at:)``.
     func record(_ event: TraceEvent)
 
     /// Writes out all events that are still in a queue. Called at shutdown. It must return after a limited time.
