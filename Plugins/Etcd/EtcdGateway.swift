@@ -74,7 +74,7 @@
             let published = try await node.read { $0.gateways }
             // Read after the addresses, so that it knows every member that has published one of them.
             let status = await node.status()
-            var changes = published.filter { status.membership.slot(of: $0.node) == nil }
+            var changes = published.filter { status.membership.kind(of: $0.node) == nil }
             for index in changes.indices { changes[index].addresses = [] }
             if published.first(where: { $0.node == status.node })?.addresses ?? [] != options.clientURLs {
                 changes.append(GatewayAddresses(node: status.node, addresses: options.clientURLs))

@@ -1,8 +1,7 @@
 /// The configuration of a cluster (§6): its members, which of them vote, and the incarnations of former members.
 ///
 /// A configuration is stored in the log as an entry. It takes effect when the entry is appended, and the previous one
-/// takes effect again if the entry is truncated (rule M2). Members are sorted by id. The position of a member is its
-/// *slot*, by which the engine and `Quorum` refer to it.
+/// takes effect again if the entry is truncated (rule M2). Members are sorted by id.
 public struct Membership: Hashable, Sendable {
     /// A member with its addresses and its role.
     public struct Record: Hashable, Sendable {
@@ -16,7 +15,7 @@ public struct Membership: Hashable, Sendable {
         public var promoteWhenCaughtUp: Bool
         /// Whether this voter of C-old remains as a learner when the joint configuration ends. Other voters that are
         /// not in C-new are removed.
-        public var staysAsLearner: Bool
+        package var staysAsLearner: Bool
 
         package init(
             member: Member, addresses: [String], isWitness: Bool = false, promoteWhenCaughtUp: Bool = false,
@@ -103,13 +102,15 @@ public struct Membership: Hashable, Sendable {
     public var isJoint: Bool { outgoingVoters != nil }
 
     /// Returns the slot of `member`, or nil if no member has this id and this incarnation.
-    public func slot(of member: Member) -> Int? {
+    ///
+    /// A *slot* is a position in ``members``, by which the engine and `Quorum` refer to a member.
+    package func slot(of member: Member) -> Int? {
         guard let slot = slot(of: member.id), members[slot].member == member else { return nil }
         return slot
     }
 
     /// Returns the slot of the member with this id, of any incarnation.
-    public func slot(of id: NodeID) -> Int? {
+    package func slot(of id: NodeID) -> Int? {
         members.firstIndex { $0.member.id == id }
     }
 

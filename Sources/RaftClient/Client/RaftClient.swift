@@ -65,10 +65,8 @@ public final class RaftClient: Sendable {
             eventLoop: eventLoop)
     }
 
-    /// - Parameters:
-    ///   - timeout: The time limit for a call, including all attempts.
-    ///   - followsLeader: Whether calls go to the leader.
-    public convenience init(
+    /// Creates a client with the two options that tools and tests set most often.
+    package convenience init(
         endpoints: [RaftAddress], timeout: Duration, followsLeader: Bool = true, tracer: RaftTracer = .silent,
         eventLoopGroup: any EventLoopGroup = MultiThreadedEventLoopGroup.singleton
     ) {

@@ -20,7 +20,7 @@ public struct RaftAddress: Hashable, Sendable {
     package let kind: Kind
 
     /// The longest path or name that the kernel accepts for a socket, in bytes.
-    public static let maximumPathBytes = 107
+    package static let maximumPathBytes = 107
 
     private init(kind: Kind) { self.kind = kind }
 

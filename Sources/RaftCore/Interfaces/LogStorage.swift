@@ -86,13 +86,13 @@ public struct LoggedMembership: Hashable, Sendable {
     public var id: LogID
     public var membership: Membership
 
-    public init(id: LogID, membership: Membership) {
+    package init(id: LogID, membership: Membership) {
         self.id = id
         self.membership = membership
     }
 
     /// The configuration before the first one (rule M5).
-    public static let none = LoggedMembership(id: .zero, membership: Membership())
+    package static let none = LoggedMembership(id: .zero, membership: Membership())
 }
 
 /// Durable storage for a node's log and hard state.

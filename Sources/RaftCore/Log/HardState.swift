@@ -14,31 +14,33 @@ extension GroupID: CustomStringConvertible {
 
 /// The state that a node must never lose (figure 2, "persistent state on all servers"), and its identity.
 ///
+/// A storage keeps the bytes of ``encoded()``, because not all of the state is public.
+///
 /// Encoded in 96 bytes, little-endian: version (4 bytes, 1), CRC-32C of the rest (4), cluster (16, zero for none), node
 /// id (8), incarnation (8), start counter (8), term (8), voted-for id (8, zero for none), voted-for incarnation (8),
 /// commit hint (8), largest promise in nanoseconds (8), proven through (8, zero for all).
 public struct HardState: Hashable, Sendable {
     /// The cluster of this node; nil until the node formed or joined one (rule M9).
-    public var cluster: ClusterID?
+    public package(set) var cluster: ClusterID?
     /// The id and incarnation of this node.
-    public var member: Member
+    public package(set) var member: Member
     /// The number of times the node was started on this data. Peers use it to notice a directory that was rolled back
     /// (rule M10).
-    public var startCounter: UInt64
+    package var startCounter: UInt64
     /// `currentTerm` (§5.1).
-    public var term: Term
+    public package(set) var term: Term
     /// `votedFor` in `term`, with the incarnation.
-    public var votedFor: Member?
+    public package(set) var votedFor: Member?
     /// An index up to which entries were committed when a batch was written. A restart applies them again (rule C6).
-    public var commitHint: LogIndex
+    package var commitHint: LogIndex
     /// The longest time, in nanoseconds, for which this voter may have promised to refuse votes (rule R6).
-    public var largestPromise: UInt64
+    package var largestPromise: UInt64
     /// The index up to which the entries are known to follow one another. Later entries are readable, but come after a
     /// damaged entry that was replaced by a leader's, and may have followed a different one. They do not count until a
     /// leader has sent them again (rule D3). Zero if the whole log is proven.
-    public var provenThrough: LogIndex
+    package var provenThrough: LogIndex
 
-    public init(
+    package init(
         cluster: ClusterID? = nil, member: Member, startCounter: UInt64 = 0, term: Term = .zero,
         votedFor: Member? = nil, commitHint: LogIndex = .zero, largestPromise: UInt64 = 0,
         provenThrough: LogIndex = .zero
@@ -53,7 +55,7 @@ public struct HardState: Hashable, Sendable {
         self.provenThrough = provenThrough
     }
 
-    public static let encodedSize = 96
+    package static let encodedSize = 96
 
     public func encoded() -> [UInt8] {
         var writer = ByteWriter(capacity: Self.encodedSize)

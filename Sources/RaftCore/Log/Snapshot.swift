@@ -20,9 +20,9 @@ public struct Snapshot: Hashable, Sendable {
     /// The CRC-32C of the body.
     public var checksum: UInt32
     /// Whether the state machine's own files hold this position or a later one. The body is empty then (rule S11).
-    public package(set) var isInState = false
+    package var isInState = false
 
-    public init(
+    package init(
         last: LogID, cluster: ClusterID, configuration: LoggedMembership, size: UInt64 = 0, checksum: UInt32 = 0
     ) {
         self.last = last
@@ -91,7 +91,7 @@ public struct SnapshotID: Hashable, Sendable {
     public var size: UInt64
     public var checksum: UInt32
 
-    public init(last: LogID, size: UInt64, checksum: UInt32) {
+    package init(last: LogID, size: UInt64, checksum: UInt32) {
         self.last = last
         self.size = size
         self.checksum = checksum

@@ -1,7 +1,7 @@
 /// One operation of a client on a register or a key-value store, as the client saw it.
 ///
 /// Values and keys are compared byte by byte. Two strings that Unicode calls equivalent but that have different bytes
-/// are different values. ``Swift/String/init(historyBytes:)`` makes a string from any bytes.
+/// are different values. Write other bytes as hexadecimal digits.
 public struct HistoryOperation: Hashable, Sendable {
     /// An operation and its result.
     public enum Action: Hashable, Sendable {

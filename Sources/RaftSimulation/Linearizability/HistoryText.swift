@@ -61,7 +61,7 @@ extension String {
     /// Creates a string that represents any bytes. Different bytes give different strings.
     ///
     /// Valid UTF-8 is used unchanged. Other bytes become U+10FFFF, which no text uses, and their hexadecimal digits.
-    public init(historyBytes bytes: some Collection<UInt8>) {
+    package init(historyBytes bytes: some Collection<UInt8>) {
         if let text = String(validating: bytes, as: UTF8.self), text.unicodeScalars.first != HistoryText.rawMark {
             self = text
             return

@@ -1,5 +1,5 @@
 import RaftCore
-import RaftKeyValue
+@_spi(Simulation) import RaftKeyValue
 import RaftSimulation
 import RaftTesting
 
