@@ -8,10 +8,10 @@ extension RaftModule {
     /// It needs the trait `Etcd`. Without it, a daemon refuses settings that have the section `gateways.etcd`.
     public static var etcd: RaftModule {
         let settings = [
-            ConfigurationKey(
+            SettingKey(
                 "maximumRequestBytes", .bytes(in: (4 << 10)...(3 << 20)), default: "1536KiB",
                 summary: "The size of the largest request, and of the fragments of a watch"),
-            ConfigurationKey(
+            SettingKey(
                 "progressInterval", .duration(in: .milliseconds(100) ... .seconds(86400)), default: "10m",
                 summary: "The time without events after which a watch with progress_notify is told the revision"),
         ]

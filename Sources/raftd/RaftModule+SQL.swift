@@ -11,16 +11,16 @@ extension RaftModule {
     /// The state machine `sql`. It needs the trait `SQLite`; without it, a node that chooses it does not start.
     static var sql: RaftModule {
         let settings = [
-            ConfigurationKey(
+            SettingKey(
                 "acceptVersion", .text, default: "none",
                 summary: "A version of SQLite with which this node applies commands, although it is not accepted yet"),
-            ConfigurationKey(
+            SettingKey(
                 "queryTimeout", .duration(in: .milliseconds(1) ... .seconds(3600)), default: "30s",
                 summary: "The time after which a query is ended"),
-            ConfigurationKey(
+            SettingKey(
                 "maximumMemory", .bytes(in: (64 << 20)...(1 << 40)), default: "1GiB",
                 summary: "The memory that SQLite may use for all statements together"),
-            ConfigurationKey(
+            SettingKey(
                 "refuseEntries", .list("a list of log indexes") { UInt64($0) == nil ? "is not a log index" : nil },
                 default: [], summary: "Entries that are refused without being run; must be the same on every member"),
         ]

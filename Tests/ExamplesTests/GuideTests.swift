@@ -10,13 +10,13 @@ private let storage: RaftModule =
     .storage(
         "file",
         settings: [
-            ConfigurationKey("spareBytes", .bytes(in: 0...1 << 30), default: "1MiB", summary: "Room for purged entries")
+            SettingKey("spareBytes", .bytes(in: 0...1 << 30), default: "1MiB", summary: "Room for purged entries")
         ]
     ) { context in
         .file(at: try context.dataDirectory(), spareBytes: try context.bytes("spareBytes"))
     }
 
-private let port = ConfigurationKey("port", .integer(in: 1...65535), summary: "The TCP port")
+private let port = SettingKey("port", .integer(in: 1...65535), summary: "The TCP port")
 
 private let gateway: RaftModule =
     .gatewayService("http", settings: [port], machine: Counter.self) { context, counter in

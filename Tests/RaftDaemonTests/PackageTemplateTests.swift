@@ -43,7 +43,7 @@ struct PackageTemplateTests {
             case .machine: .machine("word-counter") { _ in Register() }
             case .storage: .storage("word-counter") { _ in .memory }
             case .sink:
-                .sink("word-counter", settings: [ConfigurationKey("file", .path, summary: "A file")]) { _ in
+                .sink("word-counter", settings: [SettingKey("file", .path, summary: "A file")]) { _ in
                     MemorySink()
                 }
             case .gateway:

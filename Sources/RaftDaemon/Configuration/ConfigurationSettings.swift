@@ -26,7 +26,7 @@ package struct ConfigurationSettings: Sendable {
     }
 
     /// Returns the effective value; nil if there is neither a value nor a default.
-    package func value(_ name: String) -> ConfigurationValue? { entry(name)?.value }
+    package func value(_ name: String) -> SettingValue? { entry(name)?.value }
 
     /// Returns the place of the effective value; nil if there is neither a value nor a default.
     package func origin(_ name: String) -> ConfigurationOrigin? { entry(name)?.origin }
@@ -88,7 +88,7 @@ package struct ConfigurationSettings: Sendable {
     }
 
     private func read<Value>(
-        _ name: String, _ convert: (ConfigurationValue) -> Value?
+        _ name: String, _ convert: (SettingValue) -> Value?
     ) throws(ConfigurationError) -> Value {
         guard let key = table[name] else {
             throw ConfigurationError(key: name, "is not declared by the module that reads it: add it to its settings")

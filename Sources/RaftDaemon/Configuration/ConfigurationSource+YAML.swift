@@ -96,7 +96,7 @@ extension ConfigurationSource {
     }
 
     private static func entry(
-        _ node: Yams.Node, key: ConfigurationKey, path: String
+        _ node: Yams.Node, key: SettingKey, path: String
     ) throws(ConfigurationError) -> Entry {
         let origin = origin(node, path)
         func wrong(_ what: String, at place: ConfigurationOrigin? = nil) -> ConfigurationError {

@@ -2,7 +2,7 @@
 struct ConfigurationSource: Sendable {
     /// A value and its place.
     struct Entry: Sendable {
-        var value: ConfigurationValue
+        var value: SettingValue
         var origin: ConfigurationOrigin
         /// The place of each element of a list.
         var elements: [ConfigurationOrigin] = []
@@ -15,7 +15,7 @@ struct ConfigurationSource: Sendable {
     private(set) var ignoredVariables: [String] = []
 
     /// Adds a value, or replaces an earlier one of the same key.
-    mutating func set(_ key: ConfigurationKey, _ entry: Entry) {
+    mutating func set(_ key: SettingKey, _ entry: Entry) {
         entries[key.name] = entry
         sections.insert(key.section)
     }
@@ -98,7 +98,7 @@ struct ConfigurationSource: Sendable {
     }
 
     private mutating func set(
-        _ key: ConfigurationKey, text: String, _ origin: ConfigurationOrigin
+        _ key: SettingKey, text: String, _ origin: ConfigurationOrigin
     ) throws(ConfigurationError) {
         do {
             let value = try key.value(of: text)

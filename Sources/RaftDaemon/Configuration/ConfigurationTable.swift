@@ -4,7 +4,7 @@ package struct ConfigurationTable: Sendable {
     /// The name of the daemon. Names of environment variables begin with it.
     package let daemon: String
     /// The keys, in the order in which they are printed.
-    package private(set) var keys: [ConfigurationKey]
+    package private(set) var keys: [SettingKey]
     private var positions: [String: Int] = [:]
     /// The names of sections, such as `raft`.
     private var sections: Set<String> = []
@@ -12,10 +12,10 @@ package struct ConfigurationTable: Sendable {
     /// - Parameters:
     ///   - keys: The keys. Their names are unique, which the registry ensures.
     ///   - allowed: The sections that may be empty.
-    init(daemon: String, _ keys: [ConfigurationKey], sections allowed: [String]) {
+    init(daemon: String, _ keys: [SettingKey], sections allowed: [String]) {
         self.daemon = daemon
         // Keys without a section come first. The settings of a module follow those of the section that chooses it.
-        func group(_ key: ConfigurationKey) -> Substring { key.section.prefix { $0 != "." } }
+        func group(_ key: SettingKey) -> Substring { key.section.prefix { $0 != "." } }
         var groups: [Substring] = [""]
         for key in keys where !groups.contains(group(key)) { groups.append(group(key)) }
         self.keys = groups.flatMap { name in keys.filter { group($0) == name } }
@@ -29,7 +29,7 @@ package struct ConfigurationTable: Sendable {
         }
     }
 
-    package subscript(name: String) -> ConfigurationKey? { positions[name].map { keys[$0] } }
+    package subscript(name: String) -> SettingKey? { positions[name].map { keys[$0] } }
 
     func isSection(_ name: String) -> Bool { sections.contains(name) }
 
@@ -38,7 +38,7 @@ package struct ConfigurationTable: Sendable {
     var variablePrefix: String { Self.capitals(daemon) + "_" }
 
     /// Returns the environment variable of a key: `RAFTD_RAFT_SNAPSHOT_ENTRIES` for `raft.snapshotEntries`.
-    package func environmentVariable(of key: ConfigurationKey) -> String { variablePrefix + Self.capitals(key.name) }
+    package func environmentVariable(of key: SettingKey) -> String { variablePrefix + Self.capitals(key.name) }
 
     private static func capitals(_ name: String) -> String {
         var result = ""
@@ -51,7 +51,7 @@ package struct ConfigurationTable: Sendable {
         return result
     }
 
-    func key(forEnvironmentVariable variable: String) -> ConfigurationKey? {
+    func key(forEnvironmentVariable variable: String) -> SettingKey? {
         keys.first { environmentVariable(of: $0) == variable }
     }
 

@@ -12,7 +12,7 @@ package struct ConfiguredMember: Hashable, Sendable, CustomStringConvertible {
 
     /// Parses `ID=ADDRESS`, with an id of 1 or more. Returns nil for other text.
     package init?(_ text: String) {
-        guard let equals = text.firstIndex(of: "="), let id = ConfigurationType.integer(String(text[..<equals])),
+        guard let equals = text.firstIndex(of: "="), let id = SettingType.integer(String(text[..<equals])),
             id >= 1,
             equals != text.index(before: text.endIndex)
         else { return nil }

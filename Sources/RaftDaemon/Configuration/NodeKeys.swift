@@ -11,59 +11,59 @@ extension ConfigurationTable {
         let minute = Duration.seconds(60)
         let hour = minute * 60
         let standard = RaftOptions()
-        var keys: [ConfigurationKey] = [
-            ConfigurationKey(
+        var keys: [SettingKey] = [
+            SettingKey(
                 "cluster", .name, default: "raft",
                 summary: "The name of the cluster; nodes with another name are refused"),
-            ConfigurationKey("node.id", .integer(in: 1...Int.max), summary: "The id of this node in the cluster"),
-            ConfigurationKey("node.data", .path, summary: "The data directory of this node, for storage on disk"),
-            ConfigurationKey(
+            SettingKey("node.id", .integer(in: 1...Int.max), summary: "The id of this node in the cluster"),
+            SettingKey("node.data", .path, summary: "The data directory of this node, for storage on disk"),
+            SettingKey(
                 "node.mark", .path,
                 summary: "The file that detects lost or outdated data, ideally on another disk than the data; if not "
                     + "set, node.data with .mark, or raft.mark in the volume of a container"),
-            ConfigurationKey(
+            SettingKey(
                 "node.handover", .duration(in: .zero...minute), default: "5s",
                 summary: "How long a stopping leader waits until another node has taken over; 0s for no handover"),
-            ConfigurationKey(
+            SettingKey(
                 "storage.module", .choice(names(.storage)), default: "lmdb", summary: "The storage for the log"),
-            ConfigurationKey(
+            SettingKey(
                 "transport.module", .choice(names(.transport)), default: "unix",
                 summary: "The transport between members"),
-            ConfigurationKey(
+            SettingKey(
                 "transport.listen", .addresses, default: [],
                 summary: "The addresses on which this node listens for other members; if empty, its address in members"
             ),
-            ConfigurationKey(
+            SettingKey(
                 "transport.advertise", .addresses, default: [],
                 summary: "The addresses at which other members reach this node; if empty, its address in members, or "
                     + "else transport.listen"),
-            ConfigurationKey(
+            SettingKey(
                 "clients.listen", .addresses, default: [],
                 summary: "The addresses on which this node listens for clients and raftctl"),
-            ConfigurationKey(
+            SettingKey(
                 "clients.advertise", .addresses, default: [],
                 summary: "The addresses at which clients reach this node; if empty, clients.listen, in which the host "
                     + "that other members use replaces 0.0.0.0"),
-            ConfigurationKey(
+            SettingKey(
                 "clients.allowInsecureTCP", .boolean, default: false,
                 summary: "Serve clients over TCP in clear text, also if the node has certificates; everybody who can "
                     + "connect can read and change all data"),
-            ConfigurationKey(
+            SettingKey(
                 "clients.maximumConnections", .integer(in: 1...1 << 20),
                 default: .integer(ClientLimits().maximumConnections),
                 summary: "The maximum number of connected clients; further clients are refused"),
-            ConfigurationKey(
+            SettingKey(
                 "clients.drain", .duration(in: .zero...minute), default: "5s",
                 summary: "How long a stopping node waits for pending answers"),
-            ConfigurationKey(
+            SettingKey(
                 "tls.certificate", .path,
                 summary: "The certificate of this node as a PEM file; with it, connections over TCP use TLS, and both "
                     + "ends prove who they are"),
-            ConfigurationKey("tls.key", .path, summary: "The private key of tls.certificate, as a PEM file"),
-            ConfigurationKey(
+            SettingKey("tls.key", .path, summary: "The private key of tls.certificate, as a PEM file"),
+            SettingKey(
                 "tls.authorities", .path,
                 summary: "The certificate authorities that issue the certificates of nodes and clients, as a PEM file"),
-            ConfigurationKey(
+            SettingKey(
                 "tls.revokedKeys",
                 .list("a list of SHA-256 fingerprints of public keys, each of 64 hexadecimal digits") {
                     KeyFingerprint($0) == nil ? KeyFingerprint.complaint : nil
@@ -72,109 +72,109 @@ extension ConfigurationTable {
                 summary:
                     "Revoked keys of members, clients or certificate authorities; their certificates are refused, and "
                     + "a reload ends their connections"),
-            ConfigurationKey(
+            SettingKey(
                 "tls.maximumAge", .duration(in: .seconds(1)...hour * 24), default: "1h",
                 summary: "How long a connection may stay open after its certificates were replaced"),
-            ConfigurationKey(
+            SettingKey(
                 "machine.module", .choice(names(.machine)), default: names(.machine).first.map { .text($0) },
                 summary: "The state machine of the cluster"),
-            ConfigurationKey(
+            SettingKey(
                 "members",
                 .list(
                     "a list of ID=ADDRESS, such as 1=unix:/run/raftd/1.sock",
                     path: { member in
                         member.firstIndex(of: "=").flatMap {
-                            ConfigurationType.socketPath(in: member[member.index(after: $0)...])
+                            SettingType.socketPath(in: member[member.index(after: $0)...])
                         }
                     }
                 ) { ConfiguredMember($0) == nil ? "does not have the form ID=ADDRESS" : nil },
                 default: [], summary: "The members of a new cluster, and their addresses"),
-            ConfigurationKey(
+            SettingKey(
                 "bootstrap", .boolean, default: false,
                 summary: "Form a new cluster from exactly these members, if none of them belongs to a cluster yet"),
-            ConfigurationKey(
+            SettingKey(
                 "raft.heartbeat", .duration(in: .milliseconds(1)...hour),
                 default: .text(DurationText(standard.heartbeatInterval).description),
                 summary: "The time between two heartbeats of a leader"),
-            ConfigurationKey(
+            SettingKey(
                 "raft.election", .durationRange,
                 default: .text(DurationRangeText(standard.electionTimeout).description),
                 summary: "The range of random election timeouts; the shortest is at least twice the heartbeat"),
-            ConfigurationKey(
+            SettingKey(
                 "raft.electionPriority", .integer(in: 0...10), default: .integer(standard.electionPriority),
                 summary:
                     "10 for a normal node; with a lower priority this node campaigns later, and hands leadership over "
                     + "to a healthy node with a higher priority"
             ),
-            ConfigurationKey(
+            SettingKey(
                 "raft.diskStall", .duration(in: .milliseconds(2)...hour),
                 default: .text(DurationText(standard.diskStall).description),
                 summary: "How long one disk write of a leader may take before the leader hands over or steps down; at "
                     + "least twice the heartbeat"),
-            ConfigurationKey(
+            SettingKey(
                 "raft.holdVersion", .boolean, default: false,
                 summary: "Keep the version in use after an upgrade until raftctl raise-version, so that you can go back"
             ),
-            ConfigurationKey(
+            SettingKey(
                 "raft.snapshotInterval", .duration(in: .zero...hour * 24),
                 default: .text(DurationText(standard.snapshotInterval).description),
                 summary: "The time between two snapshots, at least 1s; 0s disables this trigger"),
-            ConfigurationKey(
+            SettingKey(
                 "raft.sessionTimeout", .duration(in: .seconds(1)...hour * 8760),
                 default: .text(DurationText(standard.sessionTimeout).description),
                 summary: "How long a client session may be unused before it expires; the value of the leader applies"),
         ]
         keys += RaftLimit.all.map { limit in
             let value = standard[keyPath: limit.path]
-            return ConfigurationKey(
+            return SettingKey(
                 limit.key, limit.isBytes ? .bytes(in: limit.range) : .integer(in: limit.range),
                 default: limit.isBytes ? .text(ByteCountText(value).description) : .integer(value),
                 summary: limit.summary)
         }
         keys += [
-            ConfigurationKey(
+            SettingKey(
                 "tracing.sink", .choice(["auto"] + names(.sink)), default: "auto",
                 summary: "The sink for trace records; auto is journald if standard error goes to journald, else "
                     + "stderr"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.level", .choice(TraceLevel.allCases.map(\.name)), default: "info",
                 summary: "The lowest level that is recorded"),
-            ConfigurationKey(
+            SettingKey(
                 "metrics.listen", .addresses, default: [],
                 summary: "The addresses on which the node answers GET /metrics over HTTP"),
-            ConfigurationKey(
+            SettingKey(
                 "metrics.allowInsecureTCP", .boolean, default: false,
                 summary: "Serve metrics over TCP in clear text, also to other hosts, and also if the node has "
                     + "certificates"),
-            ConfigurationKey(
+            SettingKey(
                 "metrics.interval", .duration(in: .milliseconds(100)...hour), default: "10s",
                 summary: "The time between two reports to the backend of swift-metrics, if the program has one"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.modules",
                 .list("a list of MODULE=LEVEL, such as transport=debug") {
                     ConfiguredLevel($0) == nil ? "does not have the form MODULE=LEVEL" : nil
                 },
                 default: [],
                 summary: "The levels of single modules: core, storage, transport, clients, machine, gateways"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.recordsPerSecond", .integer(in: 0...1_000_000_000), default: 5000,
                 summary: "The maximum number of trace records per second and level; further ones are dropped and "
                     + "counted; 0 for no limit"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.recorderEvents", .integer(in: 0...1_048_576), default: 8192,
                 summary: "The number of events that the flight recorder keeps, 256 bytes each; 0 for no recorder"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.recorderFile", .path,
                 summary: "The file of the flight recorder, best on a file system in memory; if not set, NODE.trace in "
                     + "$RUNTIME_DIRECTORY, or only memory without such a directory"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.spans", .choice(SpanOutput.allCases.map(\.rawValue)), default: "none",
                 summary: "The destination of spans: sink for the trace sink, otlp for the file tracing.spansFile"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.spansFile", .path,
                 summary: "The file for spans, in OTLP JSON format for the OpenTelemetry collector; it grows to "
                     + "1 GiB unless it is rotated"),
-            ConfigurationKey(
+            SettingKey(
                 "tracing.sampleOneIn", .integer(in: 0...1_000_000_000), default: 0,
                 summary:
                     "The sampling interval: trace one in N requests that have no trace context; 0 for none; elections "

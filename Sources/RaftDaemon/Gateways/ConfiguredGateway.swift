@@ -7,17 +7,17 @@ import RaftTracing
 struct ConfiguredGateway: Sendable {
     /// The settings that each such gateway has, beside its own.
     static let keys = [
-        ConfigurationKey(
+        SettingKey(
             "listen", .addresses, default: [], summary: "The addresses on which the node listens for the gateway"),
-        ConfigurationKey(
+        SettingKey(
             "advertise", .addresses, default: [],
             summary: "The addresses at which clients reach the gateway; if empty, those of listen, in which the host "
                 + "that other members use replaces 0.0.0.0"),
-        ConfigurationKey(
+        SettingKey(
             "allowInsecureTCP", .boolean, default: false,
             summary: "Serve the gateway over TCP in clear text, also to other hosts, and also if the node has "
                 + "certificates; everybody who can connect has the role operate"),
-        ConfigurationKey(
+        SettingKey(
             "maximumConnections", .integer(in: 1...1 << 20), default: 4096,
             summary: "The maximum number of connections to the gateway; further ones are closed"),
     ]

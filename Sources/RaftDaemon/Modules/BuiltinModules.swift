@@ -26,7 +26,7 @@ extension RaftModule {
         directSink("json") { _ in StandardErrorSink(format: .json) },
     ]
 
-    static let insecureTCP = ConfigurationKey(
+    static let insecureTCP = SettingKey(
         "allowInsecureTCP", .boolean, default: false,
         summary: "Connect members over TCP in clear text, also if the node has certificates; every program that can "
             + "connect can take part in the cluster")

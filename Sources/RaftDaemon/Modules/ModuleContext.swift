@@ -61,25 +61,25 @@ public struct ModuleContext: Sendable {
         return directory
     }
 
-    /// Returns a setting of type ``ConfigurationType/text``, ``ConfigurationType/path``, ``ConfigurationType/name`` or
-    /// ``ConfigurationType/choice(_:)``.
+    /// Returns a setting of type ``SettingType/text``, ``SettingType/path``, ``SettingType/name`` or
+    /// ``SettingType/choice(_:)``.
     public func text(_ setting: String) throws -> String { try settings.text(key(setting)) }
 
-    /// Returns a setting of type ``ConfigurationType/integer(in:)``.
+    /// Returns a setting of type ``SettingType/integer(in:)``.
     public func integer(_ setting: String) throws -> Int { try settings.integer(key(setting)) }
 
-    /// Returns a setting of type ``ConfigurationType/boolean``.
+    /// Returns a setting of type ``SettingType/boolean``.
     public func boolean(_ setting: String) throws -> Bool { try settings.boolean(key(setting)) }
 
-    /// Returns a setting of type ``ConfigurationType/addresses`` or ``ConfigurationType/list(_:element:)``.
+    /// Returns a setting of type ``SettingType/addresses`` or ``SettingType/list(_:element:)``.
     public func list(_ setting: String) throws -> [String] { try settings.list(key(setting)) }
 
-    /// Returns a setting of type ``ConfigurationType/duration(in:)``.
+    /// Returns a setting of type ``SettingType/duration(in:)``.
     public func duration(_ setting: String) throws -> Duration {
         .nanoseconds(Int64(clamping: try settings.duration(key(setting))))
     }
 
-    /// Returns a setting of type ``ConfigurationType/bytes(in:)``.
+    /// Returns a setting of type ``SettingType/bytes(in:)``.
     public func bytes(_ setting: String) throws -> Int { try settings.bytes(key(setting)) }
 
     /// Returns an error for a setting, with its place in the file. Use it for values that are not allowed together.

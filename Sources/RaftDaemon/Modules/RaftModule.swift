@@ -35,10 +35,10 @@ public struct RaftModule: Sendable {
     }
 
     package let name: String
-    let settings: [ConfigurationKey]
+    let settings: [SettingKey]
     let body: Body
 
-    private init(_ name: String, settings: [ConfigurationKey], body: Body) {
+    private init(_ name: String, settings: [SettingKey], body: Body) {
         self.name = name
         self.settings = settings
         self.body = body
@@ -63,7 +63,7 @@ public struct RaftModule: Sendable {
     ///     different settings silently get different states: change such a value by a command.
     ///   - make: Returns the state machine in its first state, which must be the same on every node.
     public static func machine<Machine: StateMachine>(
-        _ name: String, settings: [ConfigurationKey] = [],
+        _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> Machine
     ) -> RaftModule {
         RaftModule(
@@ -76,14 +76,14 @@ public struct RaftModule: Sendable {
     /// there.
     /// - Parameter make: Returns the storage and opens nothing: the command `check` calls it too.
     public static func storage(
-        _ name: String, settings: [ConfigurationKey] = [],
+        _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> StorageProvider
     ) -> RaftModule {
         storage(name, settings: settings, inspect: nil, make: make)
     }
 
     static func storage(
-        _ name: String, settings: [ConfigurationKey] = [],
+        _ name: String, settings: [SettingKey] = [],
         inspect: (@Sendable (_ directory: String) throws -> InspectionReport)?,
         make: @escaping @Sendable (ModuleContext) throws -> StorageProvider
     ) -> RaftModule {
@@ -94,14 +94,14 @@ public struct RaftModule: Sendable {
     /// A way for members to talk, chosen by `transport.module`.
     /// - Parameter make: Returns the transport. It must listen on the addresses in ``ModuleContext/listen``.
     public static func transport(
-        _ name: String, settings: [ConfigurationKey] = [],
+        _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> TransportProvider
     ) -> RaftModule {
         transport(name, settings: settings, check: { _ in }, make: make)
     }
 
     static func transport(
-        _ name: String, settings: [ConfigurationKey], check: @escaping @Sendable (ModuleContext) throws -> Void,
+        _ name: String, settings: [SettingKey], check: @escaping @Sendable (ModuleContext) throws -> Void,
         make: @escaping @Sendable (ModuleContext) throws -> TransportProvider
     ) -> RaftModule {
         let module = TransportModule(
@@ -122,7 +122,7 @@ public struct RaftModule: Sendable {
     ///     settings are read, also by the command `check`.
     ///   - make: Returns the gateway. Its second argument is the daemon's node.
     public static func gateway<Machine: StateMachine>(
-        _ name: String, settings: [ConfigurationKey] = [], machine: Machine.Type,
+        _ name: String, settings: [SettingKey] = [], machine: Machine.Type,
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
         make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Gateway
     ) -> RaftModule {
@@ -140,7 +140,7 @@ public struct RaftModule: Sendable {
     ///   - machine: The type of the state machine that it serves.
     ///   - make: Returns the service. Its second argument is the daemon's node.
     public static func gatewayService<Machine: StateMachine>(
-        _ name: String, settings: [ConfigurationKey] = [], machine: Machine.Type,
+        _ name: String, settings: [SettingKey] = [], machine: Machine.Type,
         make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Service
     ) -> RaftModule {
         let module = GatewayModule(
@@ -152,7 +152,7 @@ public struct RaftModule: Sendable {
     /// A place for trace events, chosen by `tracing.sink`. Its settings stand in the section `tracing`.
     /// - Parameter make: Returns the sink. It may block, because a separate thread calls it, with a bounded queue.
     public static func sink(
-        _ name: String, settings: [ConfigurationKey] = [],
+        _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> any TraceSink
     ) -> RaftModule {
         directSink(name, settings: settings) { QueuedSink(try make($0), name: name) }
@@ -160,7 +160,7 @@ public struct RaftModule: Sendable {
 
     /// A trace sink that never blocks, and needs no queue.
     static func directSink(
-        _ name: String, settings: [ConfigurationKey] = [],
+        _ name: String, settings: [SettingKey] = [],
         make: @escaping @Sendable (ModuleContext) throws -> any TraceSink
     ) -> RaftModule {
         RaftModule(name, settings: settings, body: .sink { try make($0.scoped(to: .sink, name)) })

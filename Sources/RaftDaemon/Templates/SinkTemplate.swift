@@ -60,7 +60,7 @@ extension PackageTemplate {
 
                 /// A node of a cluster that keeps keys and values, with its events in a `\(type)Sink`.
                 @main struct \(type)Daemon: Daemon {
-                    static let file = ConfigurationKey(
+                    static let file = SettingKey(
                         "file", .path, default: "events.log", summary: "The file for events")
 
                     static let modules: [RaftModule] = [

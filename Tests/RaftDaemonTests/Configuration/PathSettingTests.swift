@@ -45,8 +45,8 @@ struct PathSettingTests {
 
     @Test("A relative path that is a module's default counts from the folder of the configuration too")
     func defaults() throws {
-        let file = ConfigurationKey("file", .path, default: "log", summary: "A file")
-        let listen = ConfigurationKey("listen", .addresses, default: ["unix:a", "tcp:[::1]:1"], summary: "Addresses")
+        let file = SettingKey("file", .path, default: "log", summary: "A file")
+        let listen = SettingKey("listen", .addresses, default: ["unix:a", "tcp:[::1]:1"], summary: "Addresses")
         let registry = try builtins(.storage("archive", settings: [file, listen]) { _ in .memory })
         func settings(at path: String) throws -> ConfigurationSettings {
             let yaml = "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']"

@@ -11,7 +11,7 @@ struct GatewaySettingsTests {
     }
 
     private func configuration(_ gateways: String) throws -> NodeConfiguration {
-        let size = ConfigurationKey("size", .integer(in: 1...9), default: 2, summary: "An even number")
+        let size = SettingKey("size", .integer(in: 1...9), default: 2, summary: "An even number")
         let registry = try ModuleRegistry(modules: [
             .machine("register") { _ in Register() }, .gateway("a", machine: Register.self) { _, _ in Idle() },
             .gateway("b", settings: [size], machine: Register.self) { context in

@@ -51,7 +51,7 @@ struct GatewayTests {
     private let outputs = Outputs()
 
     private func registry(_ behavior: Behavior = .serves) throws -> ModuleRegistry {
-        let first = ConfigurationKey("first", .integer(in: 1...9), default: 1, summary: "The first command")
+        let first = SettingKey("first", .integer(in: 1...9), default: 1, summary: "The first command")
         return try ModuleRegistry(modules: [
             .machine("register") { _ in Register() }, .keyValue,
             .gatewayService("numbers", settings: [first], machine: Register.self) { [outputs] context, machine in

@@ -11,12 +11,12 @@ struct RaftModuleTests {
 
     /// A state machine that requires an even number of shards.
     private static let sharded = RaftModule.machine(
-        "sharded", settings: [ConfigurationKey("shards", .integer(in: 1...64), default: 4, summary: "Number of shards")]
+        "sharded", settings: [SettingKey("shards", .integer(in: 1...64), default: 4, summary: "Number of shards")]
     ) { _ in KeyValueMachine() }
 
     /// A storage in memory that requires a size.
     private static let limited = RaftModule.storage(
-        "limited", settings: [ConfigurationKey("room", .bytes(in: 1...1 << 30), summary: "Bytes that it may hold")]
+        "limited", settings: [SettingKey("room", .bytes(in: 1...1 << 30), summary: "Bytes that it may hold")]
     ) { context in
         guard try context.bytes("room") % 2 == 0 else { throw context.error("room", "must be even") }
         return .memory
@@ -61,7 +61,7 @@ struct RaftModuleTests {
     @Test("A setting that a trace sink refuses is reported with file, line and column too")
     func refusedBySink() async throws {
         let registry = try builtins(
-            .sink("odd", settings: [ConfigurationKey("size", .integer(in: 1...9), summary: "A number")]) { context in
+            .sink("odd", settings: [SettingKey("size", .integer(in: 1...9), summary: "A number")]) { context in
                 throw context.error("size", "must be even")
             })
         let configuration = try load(Self.base + "tracing: { sink: odd, odd: { size: 7 } }", registry: registry)
@@ -73,7 +73,7 @@ struct RaftModuleTests {
 
     @Test("Modules may share names of settings, and modules of different kinds their own name")
     func sameSettings() throws {
-        let setting = ConfigurationKey("directory", .path, summary: "A directory")
+        let setting = SettingKey("directory", .path, summary: "A directory")
         let registry = try builtins(
             .storage("file", settings: [setting]) { _ in .memory },
             .storage("archive", settings: [setting]) { _ in .memory },
@@ -92,7 +92,7 @@ struct RaftModuleTests {
             ("level", "cannot be both a setting and a module"),
         ])
     func names(name: String, reason: String) throws {
-        let setting = ConfigurationKey("size", .text, summary: "Something")
+        let setting = SettingKey("size", .text, summary: "Something")
         let error = #expect(throws: DaemonError.self) {
             try builtins(.sink(name, settings: [setting]) { _ in MemorySink() })
         }
@@ -101,7 +101,7 @@ struct RaftModuleTests {
 
     @Test("Two settings with the same environment variable are refused")
     func variables() throws {
-        let settings = ["roomSize", "room_size"].map { ConfigurationKey($0, .text, summary: "Something") }
+        let settings = ["roomSize", "room_size"].map { SettingKey($0, .text, summary: "Something") }
         #expect(throws: DaemonError.self) { try builtins(.storage("file", settings: settings) { _ in .memory }) }
     }
 

@@ -1,5 +1,5 @@
 /// The value of a setting. A default is written as a literal: `"5s"`, `4`, `false` or `[]`.
-public enum ConfigurationValue: Hashable, Sendable {
+public enum SettingValue: Hashable, Sendable {
     case text(String)
     case integer(Int)
     case boolean(Bool)
@@ -11,7 +11,7 @@ public enum ConfigurationValue: Hashable, Sendable {
     }
 }
 
-extension ConfigurationValue: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, ExpressibleByBooleanLiteral,
+extension SettingValue: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, ExpressibleByBooleanLiteral,
     ExpressibleByArrayLiteral
 {
     public init(stringLiteral text: String) { self = .text(text) }
@@ -20,7 +20,7 @@ extension ConfigurationValue: ExpressibleByStringLiteral, ExpressibleByIntegerLi
     public init(arrayLiteral elements: String...) { self = .list(elements) }
 }
 
-extension ConfigurationValue: CustomStringConvertible {
+extension SettingValue: CustomStringConvertible {
     /// The value in YAML, so that the output of `raftd check` can be used as a configuration file.
     public var description: String {
         switch self {

@@ -1,7 +1,7 @@
 import RaftClient
 
 /// The values that a setting accepts.
-public struct ConfigurationType: Sendable {
+public struct SettingType: Sendable {
     enum Shape: Hashable, Sendable {
         case text, integer, boolean, list
     }
@@ -25,16 +25,16 @@ public struct ConfigurationType: Sendable {
     }
 
     /// A text that is not empty.
-    public static let text = ConfigurationType(.text, accepted: "text") { $0.isEmpty ? "is empty" : nil }
+    public static let text = SettingType(.text, accepted: "text") { $0.isEmpty ? "is empty" : nil }
 
     /// The path of a file or a directory. A relative path starts in the folder of the configuration file. The module
     /// reads an absolute path.
-    public static let path = ConfigurationType(
+    public static let path = SettingType(
         .text, accepted: "a path, absolute or relative to the configuration file", path: { $0[...] }
     ) { $0.isEmpty ? "is empty" : nil }
 
     /// A name that is safe in paths, records and scripts.
-    public static let name = ConfigurationType(
+    public static let name = SettingType(
         .text, accepted: "a name of 1 to 64 letters, digits, dots, hyphens and underscores"
     ) { text in
         let isName = text.utf8.allSatisfy { byte in
@@ -49,33 +49,33 @@ public struct ConfigurationType: Sendable {
     }
 
     /// A whole number, in decimal.
-    public static func integer(in range: ClosedRange<Int>) -> ConfigurationType {
+    public static func integer(in range: ClosedRange<Int>) -> SettingType {
         let accepted =
             range.upperBound == .max
             ? "a whole number from \(range.lowerBound)"
             : "a whole number from \(range.lowerBound) to \(range.upperBound)"
-        return ConfigurationType(.integer, accepted: accepted) { text in
+        return SettingType(.integer, accepted: accepted) { text in
             guard let number = Self.integer(text) else { return "is not a whole number" }
             return range.contains(number) ? nil : "is out of range"
         }
     }
 
     /// `true` or `false`.
-    public static let boolean = ConfigurationType(.boolean, accepted: "true or false") {
+    public static let boolean = SettingType(.boolean, accepted: "true or false") {
         Self.boolean($0) == nil ? "is neither true nor false" : nil
     }
 
     /// One of these words.
-    public static func choice(_ words: [String]) -> ConfigurationType {
-        ConfigurationType(.text, accepted: words.count == 1 ? words[0] : "one of " + words.joined(separator: ", ")) {
+    public static func choice(_ words: [String]) -> SettingType {
+        SettingType(.text, accepted: words.count == 1 ? words[0] : "one of " + words.joined(separator: ", ")) {
             words.contains($0) ? nil : "is not a valid choice"
         }
     }
 
     /// A duration with its unit, such as `50ms`.
-    public static func duration(in range: ClosedRange<Duration>) -> ConfigurationType {
+    public static func duration(in range: ClosedRange<Duration>) -> SettingType {
         let bounds = "\(DurationText(range.lowerBound)) to \(DurationText(range.upperBound))"
-        return ConfigurationType(.text, accepted: "a duration from \(bounds), such as 50ms (units ns, us, ms, s, m, h)")
+        return SettingType(.text, accepted: "a duration from \(bounds), such as 50ms (units ns, us, ms, s, m, h)")
         { text in
             guard let duration = DurationText(text) else { return "is not a duration" }
             return range.contains(duration.duration) ? nil : "is out of range"
@@ -83,14 +83,14 @@ public struct ConfigurationType: Sendable {
     }
 
     /// Two durations, the shorter one first.
-    static let durationRange = ConfigurationType(
+    static let durationRange = SettingType(
         .text, accepted: "a range of durations, such as 150ms..300ms (units ns, us, ms, s, m, h)"
     ) { DurationRangeText($0) == nil ? "is not a range of durations" : nil }
 
     /// A number of bytes with or without a unit.
-    public static func bytes(in range: ClosedRange<Int>) -> ConfigurationType {
+    public static func bytes(in range: ClosedRange<Int>) -> SettingType {
         let bounds = "\(ByteCountText(range.lowerBound)) to \(ByteCountText(range.upperBound))"
-        return ConfigurationType(
+        return SettingType(
             .text, accepted: "a number of bytes from \(bounds), such as 64KiB (units KiB, MiB, GiB)"
         ) {
             text in
@@ -110,16 +110,16 @@ public struct ConfigurationType: Sendable {
     ///   - element: Returns the mistake in an element, such as `is not a number`; nil if there is none.
     public static func list(
         _ accepted: String, element: @escaping @Sendable (String) -> String?
-    ) -> ConfigurationType {
-        ConfigurationType(.list, accepted: accepted, complaint: element)
+    ) -> SettingType {
+        SettingType(.list, accepted: accepted, complaint: element)
     }
 
     /// A list whose elements may end in a path.
     static func list(
         _ accepted: String, path: @escaping @Sendable (String) -> Substring?,
         element: @escaping @Sendable (String) -> String?
-    ) -> ConfigurationType {
-        ConfigurationType(.list, accepted: accepted, path: path, complaint: element)
+    ) -> SettingType {
+        SettingType(.list, accepted: accepted, path: path, complaint: element)
     }
 
     /// Returns the path in an address such as `unix:1.sock`; nil for other addresses.

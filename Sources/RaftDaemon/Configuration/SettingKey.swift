@@ -1,10 +1,10 @@
 /// The declaration of a setting: its name, accepted values, default and meaning. Configuration files are checked
 /// against it. The output of `plugins --keys` and the manual page are generated from it.
-public struct ConfigurationKey: Sendable {
+public struct SettingKey: Sendable {
     /// The name of the setting. In the settings of a module it has no section, as in `directory`.
     public internal(set) var name: String
-    package let type: ConfigurationType
-    package let standard: ConfigurationValue?
+    package let type: SettingType
+    package let standard: SettingValue?
     package let summary: String
 
     /// - Parameters:
@@ -12,7 +12,7 @@ public struct ConfigurationKey: Sendable {
     ///   - default: The value that applies if the user sets none; nil for no default.
     ///   - summary: The meaning, in one line without a period at the end.
     public init(
-        _ name: String, _ type: ConfigurationType, default: ConfigurationValue? = nil, summary: String
+        _ name: String, _ type: SettingType, default: SettingValue? = nil, summary: String
     ) {
         self.name = name
         self.type = type
@@ -28,7 +28,7 @@ public struct ConfigurationKey: Sendable {
 
     /// Returns the value in `text`, which comes from an environment variable or `--set`. Commas separate the elements
     /// of a list.
-    func value(of text: String) throws(ValueComplaint) -> ConfigurationValue {
+    func value(of text: String) throws(ValueComplaint) -> SettingValue {
         guard type.shape != .list else {
             let parts = text.isEmpty ? [] : text.split(separator: ",", omittingEmptySubsequences: false)
             let elements = parts.map(String.init)
@@ -43,11 +43,11 @@ public struct ConfigurationKey: Sendable {
     }
 
     /// Returns the value in `text`. The type of the key must not be a list.
-    func scalar(_ text: String) throws(ValueComplaint) -> ConfigurationValue {
+    func scalar(_ text: String) throws(ValueComplaint) -> SettingValue {
         if let complaint = type.complaint(text) { throw ValueComplaint(text: text, complaint: complaint) }
         switch type.shape {
-        case .integer: if let number = ConfigurationType.integer(text) { return .integer(number) }
-        case .boolean: if let flag = ConfigurationType.boolean(text) { return .boolean(flag) }
+        case .integer: if let number = SettingType.integer(text) { return .integer(number) }
+        case .boolean: if let flag = SettingType.boolean(text) { return .boolean(flag) }
         case .text: return .text(text)
         case .list: break
         }
@@ -63,7 +63,7 @@ struct ValueComplaint: Error {
     var element: Int?
 
     /// Returns the error in one line, with the accepted values.
-    func message(for key: ConfigurationKey) -> String {
+    func message(for key: SettingKey) -> String {
         let shown = text.count > 80 ? text.prefix(80) + "…" : text[...]
         return "“\(shown)” \(complaint); accepted: \(key.type.accepted)"
     }
