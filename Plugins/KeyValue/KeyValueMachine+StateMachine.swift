@@ -73,11 +73,15 @@ extension KeyValueMachine: StateMachine {
         self = try KeyValueSnapshot.read(from: source)
     }
 
+    /// Appends the encoded command to `bytes`.
+    ///
     /// - Throws: ``KeyValueError`` if a key, a value or a list is over the limits.
     public static func encodeCommand(_ command: KeyValueCommand, into bytes: inout [UInt8]) throws {
         bytes.append(whole: try command.encoded())
     }
 
+    /// Decodes a command.
+    ///
     /// - Throws: ``KeyValueError``, which depends on the bytes alone.
     public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueCommand {
         try KeyValueCommand(decoding: bytes)
@@ -87,16 +91,22 @@ extension KeyValueMachine: StateMachine {
         bytes.append(whole: output.encoded())
     }
 
+    /// Decodes an output.
+    ///
     /// - Throws: ``KeyValueError`` if the bytes are not a valid output.
     public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueOutput {
         try KeyValueOutput(decoding: bytes)
     }
 
+    /// Appends the encoded query to `bytes`.
+    ///
     /// - Throws: ``KeyValueError`` if a key, a value or a list is over the limits.
     public static func encodeQuery(_ query: KeyValueQuery, into bytes: inout [UInt8]) throws {
         bytes.append(whole: try query.encoded())
     }
 
+    /// Decodes a query.
+    ///
     /// - Throws: ``KeyValueError`` if the bytes are not a valid query.
     public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueQuery {
         try KeyValueQuery(decoding: bytes)
@@ -106,6 +116,8 @@ extension KeyValueMachine: StateMachine {
         bytes.append(whole: answer.encoded())
     }
 
+    /// Decodes an answer.
+    ///
     /// - Throws: ``KeyValueError`` if the bytes are not a valid answer.
     public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> KeyValueAnswer {
         try KeyValueAnswer(decoding: bytes)

@@ -50,6 +50,8 @@ public final class MemoryStorage: LogStorage {
     /// The bodies of snapshots, or nil if they are kept elsewhere.
     private let bodies: MemorySnapshots?
 
+    /// Creates an empty storage.
+    ///
     /// - Parameter keepsSnapshots: Whether to keep bodies of snapshots here. Pass false if you use this class in a
     ///   storage of your own: `StorageProvider.durable(in:)` keeps them in files.
     public convenience init(keepsSnapshots: Bool = true) {

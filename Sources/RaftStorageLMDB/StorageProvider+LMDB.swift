@@ -16,7 +16,7 @@ extension StorageProvider {
     ///     best on another disk than the data. Its directory must exist. When nil, `DIRECTORY.mark`, or
     ///     `DIRECTORY/raft.mark` if the directory is the volume of a container.
     ///   - tracer: The tracer for the events of the storage. When nil, the node's tracer.
-    ///   - options: The limits of memory and disk.
+    ///   - options: The disk space that is allocated ahead.
     public static func lmdb(
         at directory: String, mark: String? = nil, tracer: RaftTracer? = nil, options: LMDBOptions = LMDBOptions()
     ) -> StorageProvider {

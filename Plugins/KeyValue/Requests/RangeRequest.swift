@@ -15,6 +15,7 @@ public struct RangeRequest: Hashable, Sendable {
     public var limit: Int
     /// The order of the items. Equal items stay in ascending order of their keys.
     public var sortTarget: SortTarget
+    /// Whether the order is reversed.
     public var isDescending: Bool
     /// Whether the values are left empty.
     public var keysOnly: Bool
@@ -22,8 +23,11 @@ public struct RangeRequest: Hashable, Sendable {
     public var countOnly: Bool
     /// The lowest `modRevision` of a returned item. All four bounds are inclusive, and 0 means no bound.
     public var minModRevision: Revision = 0
+    /// The highest `modRevision` of a returned item; 0 for no limit.
     public var maxModRevision: Revision = 0
+    /// The lowest `createRevision` of a returned item; 0 for no limit.
     public var minCreateRevision: Revision = 0
+    /// The highest `createRevision` of a returned item; 0 for no limit.
     public var maxCreateRevision: Revision = 0
     /// The number of items to leave out after sorting. Pages use it if they are not sorted by key.
     public var skip = 0

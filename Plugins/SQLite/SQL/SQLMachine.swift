@@ -91,6 +91,8 @@
             versions?.all.isEmpty == true ? CommandTimer(at: .zero, .acceptFirstVersion(options.ownVersion)) : nil
         }
 
+        /// Applies a command, and returns a result for each statement.
+        ///
         /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then.
         public func apply(_ command: SQLCommand) throws -> [SQLResult] {
             let known = try versions ?? readVersions()
@@ -135,6 +137,8 @@
             try database.read { try body(Reader(connection: $0)) }
         }
 
+        /// Runs statements that only read, and returns a result for each.
+        ///
         /// - Throws: `CommandRefused` with an ``SQLError``.
         public func answer(_ statements: [SQLStatement]) throws -> [SQLResult] {
             do { return try withReader { try $0.query(statements) } } catch let error as SQLError {

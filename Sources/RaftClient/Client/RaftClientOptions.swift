@@ -23,11 +23,13 @@ public struct RaftClientOptions: Hashable, Sendable {
     public var attemptTimeout: Duration = .seconds(1)
     /// The pause between two rounds of attempts. Doubled after each round, up to `maximumPause`.
     public var pause: Duration = .milliseconds(20)
+    /// The longest pause between two rounds of attempts.
     public var maximumPause: Duration = .milliseconds(500)
     /// The maximum number of calls without an answer. Further calls fail with *overloaded*.
     public var maximumOperations = 65_536
     /// The trace for calls whose task has no trace of its own. Nil for none.
     package var trace: TraceContext?
+    /// The limits of each connection.
     public var connection = ClientConnectionOptions()
 
     public init() {}

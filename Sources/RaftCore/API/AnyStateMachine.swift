@@ -3,6 +3,7 @@
 public struct AnyStateMachine: StateMachine, MachineWrapper {
     private var machine: any StateMachine
 
+    /// Wraps a state machine.
     public init(_ machine: some StateMachine) { self.machine = machine }
 
     package var release: MachineRelease { MachineRelease(of: machine) }

@@ -24,7 +24,7 @@ extension Raft: RaftNode {
 
     // MARK: Status and metrics
 
-    /// The present state of the node.
+    /// Returns the present state of the node.
     public func status() async -> RaftStatus {
         await withCheckedContinuation { continuation in status { continuation.resume(returning: $0) } }
     }
@@ -75,7 +75,7 @@ extension Raft: RaftNode {
         host.mailbox.post(.subscribe(subscriber(continuation), id: id))
     }
 
-    /// The counts and measurements of the node since its start. After its end, the last values.
+    /// Returns the counts and measurements of the node since its start. After its end, the last values.
     public func metrics() async -> RaftMetrics {
         await withCheckedContinuation { continuation in metrics { continuation.resume(returning: $0) } }
     }

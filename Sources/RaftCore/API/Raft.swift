@@ -177,7 +177,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
 
     // MARK: The end
 
-    /// Returns when the node has ended: with nil after a shutdown, with the reason when it stopped itself.
+    /// Waits until the node has stopped, and returns the error that stopped it, or nil after a shutdown.
     public func waitUntilStopped() async -> RaftError? { await termination.wait() }
 
     /// Ends the node: calls that wait end as rejected or unknown, connections and files are closed.

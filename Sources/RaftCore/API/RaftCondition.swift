@@ -7,15 +7,17 @@ public import RaftMembership
 /// try await raft.wait(for: .membership("node 4 votes") { $0.voters.contains(4) }, atMost: .seconds(30))
 /// ```
 public struct RaftCondition: Sendable, CustomStringConvertible {
-    /// Completes “waited for …”.
+    /// The awaited state in words, which follow “waited for” in errors.
     public let description: String
     let holds: @Sendable (RaftStatus) -> Bool
     /// Whether only a member can reach it. A wait on a removed node throws then.
     private(set) var isForMembers = false
 
+    /// Creates a condition on the status of a node.
+    ///
     /// - Parameters:
-    ///   - description: completes “waited for …” in errors.
-    ///   - holds: is called on the waiting task, with states in their order, until it returns true.
+    ///   - description: The words that follow “waited for” in errors.
+    ///   - holds: The test of a status. The waiting task calls it with each status in order, until it returns true.
     public init(_ description: String, _ holds: @escaping @Sendable (RaftStatus) -> Bool) {
         self.description = description
         self.holds = holds
@@ -26,7 +28,7 @@ public struct RaftCondition: Sendable, CustomStringConvertible {
     /// The node knows a leader: itself, or another one. Waiting for it on a removed node throws.
     public static let leader = RaftCondition("a leader") { $0.leader != nil }.forMembers
 
-    /// The node knows this one to lead. Waiting for it on a removed node throws.
+    /// The node knows that node `id` leads. Waiting for it on a removed node throws.
     public static func leader(_ id: NodeID) -> RaftCondition {
         RaftCondition("node \(id) to lead") { $0.leader?.id == id }.forMembers
     }
@@ -71,7 +73,7 @@ public struct RaftCondition: Sendable, CustomStringConvertible {
         $0.cluster != nil && !$0.membership.isEmpty
     }
 
-    /// Exactly these vote, by a configuration that is committed and not joint.
+    /// Exactly these members vote, in a configuration that is committed and not joint.
     public static func voters(_ voters: [NodeID]) -> RaftCondition {
         let voters = voters.sorted()
         let list = voters.map(\.description).joined(separator: ", ")
@@ -82,7 +84,7 @@ public struct RaftCondition: Sendable, CustomStringConvertible {
 
     /// A configuration for which `holds` is true is in effect and known to be committed.
     ///
-    /// - Parameter description: completes “waited for a membership in which …”.
+    /// - Parameter description: The words that follow “waited for a membership in which” in errors.
     public static func membership(
         _ description: String, _ holds: @escaping @Sendable (Membership) -> Bool
     ) -> RaftCondition {

@@ -168,6 +168,7 @@ extension RaftError {
 
 /// The id and the client addresses of a leader.
 public struct LeaderHint: Hashable, Sendable {
+    /// The id of the leader.
     public var id: NodeID
     /// The addresses for clients; empty if the leader has none.
     public var clientAddresses: [String]

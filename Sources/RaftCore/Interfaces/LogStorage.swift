@@ -83,7 +83,9 @@ public struct RecoveredGroup: Hashable, Sendable {
 
 /// A membership configuration and its position in the log.
 public struct LoggedMembership: Hashable, Sendable {
+    /// The position of the entry that has the configuration.
     public var id: LogID
+    /// The configuration.
     public var membership: Membership
 
     package init(id: LogID, membership: Membership) {

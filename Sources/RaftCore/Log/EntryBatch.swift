@@ -72,14 +72,18 @@ public struct EntryBatch: Sendable {
             lower: 0, upper: count)
     }
 
+    /// The number of entries.
     @inlinable public var count: Int { Int(upper - lower) }
+    /// Whether the batch has no entries.
     @inlinable public var isEmpty: Bool { upper == lower }
+    /// The index of the first entry.
     @inlinable public var firstIndex: LogIndex { storage.firstIndex + Int(lower) }
     /// The index of the last entry. Undefined for an empty batch.
     @inlinable public var lastIndex: LogIndex { storage.firstIndex + Int(upper) + -1 }
     /// Whether all entries are commands without extensions and flags, so that callers need not look at each. May be
     /// false for a slice of which this is true.
     package var isPlain: Bool { storage.isPlain }
+    /// The size of all encoded entries, in bytes.
     @inlinable public var byteCount: Int { Int(storage.offsets[Int(upper)] - storage.offsets[Int(lower)]) }
 
     /// Calls `body` with the bytes of all entries.
@@ -131,6 +135,7 @@ public struct EntryBatch: Sendable {
         (0..<count).contains { kind(at: $0) == .noOp || kind(at: $0) == .configuration }
     }
 
+    /// Returns the term of the entry at `position`, counted from 0.
     @inlinable
     public func term(at position: Int) -> Term {
         withUnsafeBytes(ofEntryAt: position) {
@@ -138,6 +143,7 @@ public struct EntryBatch: Sendable {
         }
     }
 
+    /// Returns the index and term of the entry at `position`, counted from 0.
     @inlinable
     public func id(at position: Int) -> LogID {
         LogID(term: term(at: position), index: firstIndex + position)

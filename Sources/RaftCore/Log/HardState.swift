@@ -4,6 +4,7 @@ public import RaftMembership
 public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: UInt32
     @inlinable public init(rawValue: UInt32) { self.rawValue = rawValue }
+    /// The only group that a node runs.
     public static let first = GroupID(rawValue: 1)
     @inlinable public static func < (lhs: GroupID, rhs: GroupID) -> Bool { lhs.rawValue < rhs.rawValue }
 }
@@ -57,6 +58,7 @@ public struct HardState: Hashable, Sendable {
 
     package static let encodedSize = 96
 
+    /// Returns the bytes that a storage keeps.
     public func encoded() -> [UInt8] {
         var writer = ByteWriter(capacity: Self.encodedSize)
         writer.write(UInt32(1))

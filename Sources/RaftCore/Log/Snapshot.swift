@@ -32,8 +32,10 @@ public struct Snapshot: Hashable, Sendable {
         self.checksum = checksum
     }
 
+    /// The identity of the snapshot.
     public var id: SnapshotID { SnapshotID(last: last, size: size, checksum: checksum) }
 
+    /// Returns the bytes that a storage keeps.
     public func encoded() -> [UInt8] {
         let payload = MembershipCodec.encode(
             ConfigurationPayload(cluster: cluster, membership: configuration.membership))
@@ -87,8 +89,11 @@ public struct Snapshot: Hashable, Sendable {
 
 /// The identity of a snapshot: its position and its content (rule S1).
 public struct SnapshotID: Hashable, Sendable {
+    /// The last entry that the snapshot covers.
     public var last: LogID
+    /// The size of the body in bytes.
     public var size: UInt64
+    /// The CRC-32C of the body.
     public var checksum: UInt32
 
     package init(last: LogID, size: UInt64, checksum: UInt32) {

@@ -105,6 +105,7 @@ public struct LogRecovery: Sendable {
         return whole.finish(hardState: hardState, snapshot: snapshot)
     }
 
+    /// Ends the recovery of a storage that does not record its last entry, and returns the group.
     public func finish(hardState: HardState?, snapshot: Snapshot? = nil) -> RecoveredGroup {
         var recovered = RecoveredGroup(
             hardState: hardState, terms: terms, configurations: configurations, snapshot: snapshot)

@@ -7,6 +7,8 @@ public struct SettingKey: Sendable {
     package let standard: SettingValue?
     package let summary: String
 
+    /// Declares a setting.
+    ///
     /// - Parameters:
     ///   - name: The name without a section. The framework puts the settings of a module under the module's name.
     ///   - default: The value that applies if the user sets none; nil for no default.

@@ -70,7 +70,7 @@ public struct RaftModule: Sendable {
             name, settings: settings, body: .machine(MachineModule(name) { try make($0.scoped(to: .machine, name)) }))
     }
 
-    /// A place for the log, chosen by `storage.module`.
+    /// A storage for the log, chosen by `storage.module`.
     ///
     /// Keep the data in ``ModuleContext/dataDirectory()``: the commands `inspect`, `recover` and `restore` look for it
     /// there.
@@ -91,7 +91,7 @@ public struct RaftModule: Sendable {
         return RaftModule(name, settings: settings, body: .storage(module))
     }
 
-    /// A way for members to talk, chosen by `transport.module`.
+    /// A transport between members, chosen by `transport.module`.
     /// - Parameter make: Returns the transport. It must listen on the addresses in ``ModuleContext/listen``.
     public static func transport(
         _ name: String, settings: [SettingKey] = [],
@@ -149,7 +149,7 @@ public struct RaftModule: Sendable {
         return RaftModule(name, settings: settings, body: .gateway(module))
     }
 
-    /// A place for trace events, chosen by `tracing.sink`. Its settings stand in the section `tracing`.
+    /// A sink for trace events, chosen by `tracing.sink`. Its settings stand in the section `tracing`.
     /// - Parameter make: Returns the sink. It may block, because a separate thread calls it, with a bounded queue.
     public static func sink(
         _ name: String, settings: [SettingKey] = [],

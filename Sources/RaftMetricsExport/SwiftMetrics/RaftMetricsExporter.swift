@@ -16,6 +16,8 @@ public final class RaftMetricsExporter: Sendable {
     private let look: @Sendable () async -> MetricReport
     private let published: Mutex<PublishedMetrics>
 
+    /// Creates an exporter for a node.
+    ///
     /// - Parameters:
     ///   - dimensions: Labels that are added to all metrics. By default the node's id, which distinguishes several
     ///     nodes in one process.

@@ -28,6 +28,7 @@ public struct ClusterOptions: Sendable {
     package var isStored = false
     /// The maximum error of a node's clock rate, at most 100 thousandths.
     public var clockDrift: UInt64 = 0
+    /// The options of every node.
     public var raft = RaftOptions()
     /// The election priorities of the first nodes. The others have the one in `raft`.
     package var priorities: [Int] = []

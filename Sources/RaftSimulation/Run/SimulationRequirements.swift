@@ -7,6 +7,7 @@ public struct SimulationRequirements: Sendable {
     package var faults: Int
     package var leaderChanges: Int
 
+    /// Creates requirements; `time` is in simulated nanoseconds.
     public init(time: UInt64, operations: Int, faults: Int, leaderChanges: Int) {
         self.time = time
         self.operations = operations

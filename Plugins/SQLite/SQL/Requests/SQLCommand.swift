@@ -7,6 +7,8 @@
         /// The time that `'now'` and `CURRENT_TIMESTAMP` have on every member, in milliseconds since 1970.
         public var time: Int64
 
+        /// Creates a transaction.
+        ///
         /// - Parameter time: Nil for the wall clock of this host.
         public init(_ statements: [SQLStatement], time: Int64? = nil) {
             self.statements = statements

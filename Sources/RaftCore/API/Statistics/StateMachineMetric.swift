@@ -2,7 +2,9 @@
 ///
 /// Name it as Prometheus does, with a prefix of your own and the unit at the end, such as `stock_weight_grams`.
 public struct StateMachineMetric: Hashable, Sendable {
+    /// The name, such as `keyvalue_keys`.
     public let name: String
+    /// The present value.
     public let value: Double
     /// The description, in one line.
     public let meaning: String

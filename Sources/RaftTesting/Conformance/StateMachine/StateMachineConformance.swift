@@ -29,6 +29,8 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     /// Returns the difference between two state machines in words; nil if there is none.
     let difference: @Sendable (Machine, Machine) -> String?
 
+    /// Creates the suite for a state machine.
+    ///
     /// - Parameters:
     ///   - make: Makes a state machine to which nothing was applied.
     ///   - command: Makes a command of any kind that clients propose, also one that is refused. It uses no other source
@@ -137,7 +139,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
     }
 }
 
-/// The effort that the conformance suite of state machines makes.
+/// The options of a ``StateMachineConformance``.
 public struct StateMachineConformanceOptions: Sendable {
     /// The seed of all random choices.
     public var seed: UInt64 = 1

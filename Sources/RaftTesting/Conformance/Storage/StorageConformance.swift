@@ -16,6 +16,8 @@ public struct StorageConformance: Sendable {
     public var options: StorageConformanceOptions
     let open: @Sendable (String) throws -> any LogStorage
 
+    /// Creates the suite for a storage.
+    ///
     /// - Parameter open: Opens the storage of node 1 in a directory, which exists. Called again for the same directory
     ///   after the storage there was closed, and for copies of it as a crash leaves them.
     public init(

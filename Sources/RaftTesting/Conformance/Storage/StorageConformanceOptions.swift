@@ -1,4 +1,4 @@
-/// The abilities of a storage, and the effort that its conformance suite makes. The defaults suit a storage that keeps
+/// The options of a ``StorageConformance``: what the storage can do, and how much is tested. The defaults suit a storage that keeps
 /// files in its directory and locks it.
 public struct StorageConformanceOptions: Sendable {
     /// The seed of all random choices.

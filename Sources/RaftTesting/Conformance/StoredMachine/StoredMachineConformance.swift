@@ -24,6 +24,8 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     let queries: [Machine.Query]
     let state: @Sendable (Machine.Reader) throws -> any Equatable & Sendable
 
+    /// Creates the suite for a stored state machine.
+    ///
     /// - Parameters:
     ///   - make: Makes a state machine that has all its files in a directory, and does not open it. The directory is
     ///     empty, or has the files of an earlier state machine.
@@ -111,7 +113,7 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     }
 }
 
-/// The effort that the conformance suite of stored state machines makes, and its access to their files.
+/// The options of a ``StoredMachineConformance``.
 public struct StoredMachineConformanceOptions: Sendable {
     /// The seed of all random choices.
     public var seed: UInt64 = 1

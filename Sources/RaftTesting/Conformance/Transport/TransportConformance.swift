@@ -15,6 +15,8 @@ public struct TransportConformance: Sendable {
     public var options: TransportConformanceOptions
     let make: @Sendable (TestEndpoint) throws -> TransportSite
 
+    /// Creates the suite for a transport.
+    ///
     /// - Parameter make: Makes the transport of a node. Called again with the same endpoint when the node restarts.
     public init(
         options: TransportConformanceOptions = TransportConformanceOptions(),
@@ -70,7 +72,7 @@ public struct TransportConformance: Sendable {
         ]
 }
 
-/// The limits of a transport, and the effort that its conformance suite makes.
+/// The options of a ``TransportConformance``, with the limits of the transport.
 public struct TransportConformanceOptions: Sendable {
     /// The seed of all random choices.
     public var seed: UInt64 = 1
@@ -91,6 +93,8 @@ public struct TransportSite: Sendable {
     let provider: TransportProvider
     let addresses: [String]
 
+    /// Pairs a transport with its addresses.
+    ///
     /// - Parameter addresses: The addresses at which other nodes reach this one.
     public init(_ provider: TransportProvider, at addresses: String...) {
         self.provider = provider
