@@ -9,6 +9,7 @@ public struct TraceField: Sendable {
     /// keys.
     @usableFromInline let position: UInt8
 
+    /// Creates a field with any key, such as `TraceField("shop.items", .uint(12))`.
     @inlinable
     public init(_ key: String, _ value: TraceValue) {
         self.init(key, value, position: 0)
@@ -89,8 +90,6 @@ public struct TraceField: Sendable {
     @inlinable public static func path(_ path: String) -> TraceField {
         TraceField("raft.path", .string(path), position: 18)
     }
-    /// A field with any key, such as `.custom("kv.bytes", .uint(12))`.
-    @inlinable public static func custom(_ key: String, _ value: TraceValue) -> TraceField { TraceField(key, value) }
 }
 
 extension TraceField: Hashable {

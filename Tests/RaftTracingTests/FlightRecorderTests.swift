@@ -63,8 +63,8 @@ struct FlightRecorderTests {
         let recorder = try FlightRecorder(events: 64, cluster: "demo", node: 7)
         let kind = EventKind("own.kind.x", id: "", level: .info, fields: "a b c d e term", "It happened.")
         let fields: [TraceField] = [
-            .custom("a", .int(-5)), .custom("b", .uint(.max)), .custom("c", "text “ü”"), .custom("d", true),
-            .custom("e", false), .term(2),
+            TraceField("a", .int(-5)), TraceField("b", .uint(.max)), TraceField("c", "text “ü”"), TraceField("d", true),
+            TraceField("e", false), .term(2),
         ]
         tracer(recorder).with(.term(1)).event(kind, "", fields: fields)
         #expect(try recording(recorder).events.map(\.fields) == [fields])

@@ -19,7 +19,7 @@ struct TraceLineTests {
 
     @Test("The text format")
     func text() {
-        let event = event("node 1 leads term 3", [.cluster("demo"), .node(1), .term(3), .custom("kv.hot", true)])
+        let event = event("node 1 leads term 3", [.cluster("demo"), .node(1), .term(3), TraceField("kv.hot", true)])
         #expect(
             line(event, .text) == """
                 2026-11-23T20:15:00.123456Z INFO raft.leader.elected node 1 leads term 3 \
@@ -37,7 +37,7 @@ struct TraceLineTests {
 
     @Test("The JSON format keeps types and full keys")
     func json() {
-        let event = event("node 1 \"leads\"", [.cluster("de\\mo"), .term(.max), .count(-2), .custom("kv.hot", false)])
+        let event = event("node 1 \"leads\"", [.cluster("de\\mo"), .term(.max), .count(-2), TraceField("kv.hot", false)])
         #expect(
             line(event, .json) == #"""
                 {"time":"2026-11-23T20:15:00.123456Z","level":"info","event":"raft.leader.elected",\#
@@ -66,7 +66,7 @@ struct TraceLineTests {
             ("\u{202E}", #"\u{202e}"#, #"\u202e"#), (#"\n"#, #"\\n"#, #"\\n"#),
         ])
     func controlCharacters(character: String, inText: String, inJSON: String) {
-        let event = event("a\(character)b", [.reason("c\(character)d"), .custom("k\(character)k", 1)])
+        let event = event("a\(character)b", [.reason("c\(character)d"), TraceField("k\(character)k", 1)])
         let text = line(event, .text)
         #expect(text.contains(" a\(inText)b "))
         #expect(text.contains("c\(inText)d"))
@@ -85,8 +85,8 @@ struct TraceLineTests {
         let long = [
             event(String(repeating: "é", count: 5000)),
             event(String(repeating: "\u{1B}", count: 5000)),
-            event("m", (0..<500).map { .custom("key\($0)", .uint(.max)) }),
-            event("m", [.custom(String(repeating: "k", count: 5000), .string(String(repeating: "\n", count: 5000)))]),
+            event("m", (0..<500).map { TraceField("key\($0)", .uint(.max)) }),
+            event("m", [TraceField(String(repeating: "k", count: 5000), .string(String(repeating: "\n", count: 5000)))]),
         ]
         for event in long {
             let bytes = TraceLine(event, format).bytes
