@@ -37,7 +37,8 @@ struct TraceLineTests {
 
     @Test("The JSON format keeps types and full keys")
     func json() {
-        let event = event("node 1 \"leads\"", [.cluster("de\\mo"), .term(.max), .count(-2), TraceField("kv.hot", false)])
+        let event = event(
+            "node 1 \"leads\"", [.cluster("de\\mo"), .term(.max), .count(-2), TraceField("kv.hot", false)])
         #expect(
             line(event, .json) == #"""
                 {"time":"2026-11-23T20:15:00.123456Z","level":"info","event":"raft.leader.elected",\#
@@ -86,7 +87,8 @@ struct TraceLineTests {
             event(String(repeating: "é", count: 5000)),
             event(String(repeating: "\u{1B}", count: 5000)),
             event("m", (0..<500).map { TraceField("key\($0)", .uint(.max)) }),
-            event("m", [TraceField(String(repeating: "k", count: 5000), .string(String(repeating: "\n", count: 5000)))]),
+            event(
+                "m", [TraceField(String(repeating: "k", count: 5000), .string(String(repeating: "\n", count: 5000)))]),
         ]
         for event in long {
             let bytes = TraceLine(event, format).bytes

@@ -18,7 +18,7 @@ public struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable, Codable
     public static func < (lhs: LeaseID, rhs: LeaseID) -> Bool { lhs.rawValue < rhs.rawValue }
 }
 
-/// A lease, whose keys are deleted at its deadline unless it is renewed. When the lease ends, they are deleted in one revision.
+/// A lease, whose keys are deleted at its deadline unless it is renewed. They are deleted in one revision.
 public struct KeyValueLease: Hashable, Sendable {
     public var id: LeaseID
     /// The time that the grant and each renewal give.

@@ -41,8 +41,8 @@ public enum WatchUpdate: Hashable, Sendable {
     /// revision of the last event, until the rest has come. If the rest has no event, progress shows that, also to a
     /// watch that has not asked for it. ``KeyValueWatch/updates`` joins the parts.
     case events([KeyValueEvent], through: Revision)
-    /// A notice that the watch has delivered all events up to `through`. If the watch has asked for it, that is the present
-    /// revision.
+    /// A notice that the watch has delivered all events up to `through`. If the watch has asked for it, that is the
+    /// present revision.
     ///
     /// It comes after `RaftStream.requestProgress()`, unless events come instead, and may come at other times. A watch
     /// that starts after the next revision has none.

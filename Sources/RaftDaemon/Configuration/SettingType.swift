@@ -75,8 +75,8 @@ public struct SettingType: Sendable {
     /// A duration with its unit, such as `50ms`.
     public static func duration(in range: ClosedRange<Duration>) -> SettingType {
         let bounds = "\(DurationText(range.lowerBound)) to \(DurationText(range.upperBound))"
-        return SettingType(.text, accepted: "a duration from \(bounds), such as 50ms (units ns, us, ms, s, m, h)")
-        { text in
+        return SettingType(.text, accepted: "a duration from \(bounds), such as 50ms (units ns, us, ms, s, m, h)") {
+            text in
             guard let duration = DurationText(text) else { return "is not a duration" }
             return range.contains(duration.duration) ? nil : "is out of range"
         }

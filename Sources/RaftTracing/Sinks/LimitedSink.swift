@@ -3,7 +3,7 @@ internal import Synchronization
 /// A sink that passes on a limited number of events per second, so that many events cannot fill the disk.
 ///
 /// Each level has its own limit, so that frequent unimportant events do not displace important ones. Further events are
-/// dropped and counted. The first event of a later second is preceded by an ``TraceEvent/recordsDropped(_:because:at:)``.
+/// dropped and counted. The first event of a later second is preceded by a `raft.records.dropped`.
 package final class LimitedSink: TraceSink {
     private struct Second {
         /// The seconds since 1970.

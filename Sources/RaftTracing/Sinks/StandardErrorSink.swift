@@ -4,8 +4,8 @@ internal import Synchronization
 /// A sink that writes each event as one line to standard error.
 ///
 /// It never blocks. If the reader is too slow, events are dropped and counted, and later reported with one
-/// ``TraceEvent/recordsDropped(_:because:at:)``. Each line is written with one `write(2)` of at most 4096 bytes, so that the lines of
-/// several processes on the same pipe do not mix.
+/// ``TraceEvent/recordsDropped(_:because:at:)``. Each line is written with one `write(2)` of at most 4096 bytes, so
+/// that the lines of several processes on the same pipe do not mix.
 public final class StandardErrorSink: TraceSink {
     /// The state of the output. A thread holds its lock while it writes.
     private struct Output {

@@ -1,5 +1,5 @@
-/// The options of a ``StorageConformance``: what the storage can do, and how much is tested. The defaults suit a storage that keeps
-/// files in its directory and locks it.
+/// The options of a ``StorageConformance``. The defaults suit a storage that keeps files in its directory and locks
+/// it.
 public struct StorageConformanceOptions: Sendable {
     /// The seed of all random choices.
     public var seed: UInt64 = 1
