@@ -92,11 +92,13 @@ package final class BackupFileReader: SnapshotReader {
     }
 
     /// Reads the whole file and verifies every checksum.
+    /// - Parameter progress: Gets the bytes that are verified, and the size of the file.
     /// - Throws: `StorageError` code `damaged`, with the position of the damage.
-    package func verify() throws(StorageError) {
+    package func verify(progress: (UInt64, UInt64) -> Void = { _, _ in }) throws(StorageError) {
         var whole = BackupFile.checksum(try file.read(at: 0, count: headerBytes))
         var body: UInt32 = 0
         for number in 0..<header.chunkCount {
+            progress(place(of: number), fileBytes)
             let bytes = try file.read(at: place(of: number), count: BackupHeader.chunkHeadBytes + length(of: number))
             let chunk = Array(bytes.dropFirst(BackupHeader.chunkHeadBytes))
             try check(bytes, of: number, content: chunk)

@@ -27,10 +27,12 @@ extension RaftClient {
     /// - Parameters:
     ///   - stale: See `beginBackup`.
     ///   - taken: The time for the file's header, in milliseconds since 1970.
+    ///   - progress: Gets the bytes of the snapshot that are written, and its size.
     /// - Returns: The header, and the size of the file in bytes.
     /// - Throws: `RaftError`, or `StorageError` for errors of the file. The incomplete file is removed.
     package func backup(
-        to file: BackupFileWriter, stale: Bool = false, taken: UInt64
+        to file: BackupFileWriter, stale: Bool = false, taken: UInt64,
+        progress: (UInt64, UInt64) -> Void = { _, _ in }
     ) async throws -> (header: BackupHeader, fileBytes: UInt64) {
         do {
             let offer = try await beginBackup(stale: stale)
@@ -40,6 +42,7 @@ extension RaftClient {
             try file.begin(header)
             var offset: UInt64 = 0
             while offset < offer.snapshot.size {
+                progress(offset, offer.snapshot.size)
                 for bytes in try await chunks(of: offer.snapshot, from: offset) {
                     try file.append(bytes)
                     offset += UInt64(bytes.count)

@@ -55,23 +55,30 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     private func read() throws -> (BackupHeader, UInt64) {
-        try onFile { () throws(StorageError) in
+        let progress = ProgressLine()
+        defer { progress.clear() }
+        return try onFile { () throws(StorageError) in
             let reader = try BackupFileReader(file)
-            try reader.verify()
+            try reader.verify { progress.show("verifying the backup", $0, of: $1) }
             return (reader.header, reader.fileBytes)
         }
     }
 
     private func write() async throws -> (BackupHeader, UInt64) {
         let client = try global.client(standardTimeout: .seconds(60))
+        let progress = ProgressLine()
+        defer { progress.clear() }
         for attempt in 1... {
+            progress.show("waiting for a snapshot")
             let writer = try onFile { () throws(StorageError) in
                 isStream
                     ? try BackupFileWriter(descriptor: STDOUT_FILENO, name: "standard output")
                     : try BackupFileWriter(to: file, replacing: force)
             }
             do {
-                let written = try await client.backup(to: writer, stale: stale, taken: Self.now)
+                let written = try await client.backup(to: writer, stale: stale, taken: Self.now) {
+                    progress.show("writing the backup", $0, of: $1)
+                }
                 await client.close()
                 return written
             } catch let error as RaftError where isStream && writer.hasBegun {

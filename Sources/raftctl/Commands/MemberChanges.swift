@@ -10,12 +10,16 @@ enum MemberChange {
     /// Sends the change to the leader, and prints the new membership.
     /// - Parameter expected: The position of the membership that the change is based on. If another one is in effect,
     ///   the leader refuses the change.
+    /// - Parameter node: A node that must catch up first. A terminal shows its progress.
     static func make(
-        _ changes: [MembershipChange], ifMembershipIs expected: LogID?, _ global: GlobalOptions
+        _ changes: [MembershipChange], ifMembershipIs expected: LogID?, awaiting node: NodeID? = nil,
+        _ global: GlobalOptions
     ) async throws {
         let client = try global.client(standardTimeout: standardTimeout)
         let membership = try await asking(isChange: true) { () async throws(RaftError) in
-            try await client.change(changes, ifMembershipIs: expected)
+            // The end of this scope cancels the task, and waits until it has erased its line.
+            async let _ = watch(node, global)
+            return try await client.change(changes, ifMembershipIs: expected)
         }
         await client.close()
         switch global.output {
@@ -31,6 +35,18 @@ enum MemberChange {
         }
     }
 
+    /// Shows on a terminal how far a node has caught up, until the task is cancelled.
+    private static func watch(_ node: NodeID?, _ global: GlobalOptions) async {
+        let progress = ProgressLine()
+        guard let node, progress.isVisible, let survey = try? Survey(global), let endpoints = try? global.endpoints()
+        else { return }
+        defer { progress.clear() }
+        while (try? await Task.sleep(for: .milliseconds(500))) != nil {
+            let report = await survey.persistentReport(on: endpoints, timeout: .seconds(1), findsLeader: true)
+            progress.show(catchUpOf: node, leader: report.leader)
+        }
+    }
+
     private static func role(_ record: Membership.Record, _ membership: Membership) -> String {
         membership.kind(of: record.member.id)?.rawValue ?? "-"
     }
@@ -41,6 +57,24 @@ enum MemberChange {
             table.add(["\(record.member.id)", role(record, membership), record.addresses.joined(separator: ",")])
         }
         return table.text
+    }
+}
+
+extension ProgressLine {
+    /// Shows how far a node has caught up.
+    /// - Parameter leader: The status of the leader; nil if it has not answered.
+    func show(catchUpOf node: NodeID, leader: RaftStatus?) {
+        guard let leader, let peer = leader.peers.first(where: { $0.id == node }) else {
+            return show("waiting for node \(node)")
+        }
+        if let snapshot = peer.snapshot {
+            guard snapshot.acknowledgedBytes < snapshot.bytes else { return show("node \(node) installs the snapshot") }
+            show("node \(node) receives a snapshot", snapshot.acknowledgedBytes, of: snapshot.bytes)
+        } else if ["replicate", "lagging"].contains(peer.state) {
+            show("node \(node) receives the log", peer.matchIndex.rawValue, of: leader.lastIndex.rawValue, in: .entries)
+        } else {
+            show("waiting for node \(node), whose state is \(peer.state)")
+        }
     }
 }
 
@@ -98,7 +132,8 @@ struct MemberAddCommand: AsyncParsableCommand {
     func run() async throws {
         let kind: MemberKind = learner ? .learner : witness ? .witness : .voter
         try await MemberChange.make(
-            [.add(member.id, addresses: [member.address], as: kind)], ifMembershipIs: expectation.id, global)
+            [.add(member.id, addresses: [member.address], as: kind)], ifMembershipIs: expectation.id,
+            awaiting: member.id, global)
     }
 }
 
@@ -111,7 +146,9 @@ struct MemberPromoteCommand: AsyncParsableCommand {
     @OptionGroup var expectation: ExpectationOptions
     @Argument(help: "The learner.") var id: NodeArgument
 
-    func run() async throws { try await MemberChange.make([.promote(id.id)], ifMembershipIs: expectation.id, global) }
+    func run() async throws {
+        try await MemberChange.make([.promote(id.id)], ifMembershipIs: expectation.id, awaiting: id.id, global)
+    }
 }
 
 /// The command `raftctl member demote`.

@@ -49,8 +49,10 @@ struct RestoreCommand: AsyncParsableCommand {
     fileprivate static let chunkEntries = 1000
 
     func run() async throws {
+        let progress = ProgressLine()
+        defer { progress.clear() }
         // The whole file is verified before anything is sent.
-        let (reader, machine) = try Self.read(file)
+        let (reader, machine) = try Self.read(file, progress)
         let client = try global.client(standardTimeout: .seconds(60), machine: KeyValueCalls.machine)
         do {
             if !accept.contains(.foreign) { try await refuseForeign(reader.header, client) }
@@ -58,7 +60,7 @@ struct RestoreCommand: AsyncParsableCommand {
             await client.close()
             throw error
         }
-        var restore = RunningRestore(client, chunkBytes: Self.chunkBytes)
+        var restore = RunningRestore(client, chunkBytes: Self.chunkBytes, progress: progress)
         let restored: (before: UInt64, index: LogIndex?)
         do {
             restored = try await restore.run(machine)
@@ -67,6 +69,7 @@ struct RestoreCommand: AsyncParsableCommand {
             throw error
         }
         await restore.close()
+        progress.clear()
         let (before, index) = restored
         try BackupReport(header: reader.header, fileBytes: reader.fileBytes).show(
             global.output,
@@ -91,10 +94,10 @@ struct RestoreCommand: AsyncParsableCommand {
         )
     }
 
-    private static func read(_ file: String) throws -> (BackupFileReader, KeyValueMachine) {
+    private static func read(_ file: String, _ progress: ProgressLine) throws -> (BackupFileReader, KeyValueMachine) {
         do {
             let reader = try BackupFileReader(file)
-            try reader.verify()
+            try reader.verify { progress.show("verifying the backup", $0, of: $1) }
             let header = reader.header
             guard header.machine.isEmpty || header.machine == KeyValueCalls.machine else {
                 throw Failure(
@@ -102,6 +105,7 @@ struct RestoreCommand: AsyncParsableCommand {
                     "\(file) is a backup of state machine \(header.machine), but this command supports only keyvalue: "
                         + "use raftd restore")
             }
+            progress.show("loading the backup")
             var machine = KeyValueMachine()
             try SnapshotBody.read(header.snapshot, from: reader, isCancelled: { false }) {
                 try machine.restore(from: $0)
@@ -119,13 +123,15 @@ private struct RunningRestore {
     /// Uses one session for all commands. A session for each would displace those of other clients.
     private let machine: KeyValueCalls
     private let id = UInt64.random(in: 1...UInt64.max)
+    private let progress: ProgressLine
     private var chunkBytes: Int
     /// The number of chunks that the state machine has received.
     private var chunks: UInt32 = 0
     /// The maximum number of times that a command with an unknown outcome is sent.
     private static let attempts = 10
 
-    init(_ client: RaftClient, chunkBytes: Int) {
+    init(_ client: RaftClient, chunkBytes: Int, progress: ProgressLine) {
+        self.progress = progress
         machine = KeyValueCalls(client)
         self.chunkBytes = chunkBytes
     }
@@ -141,6 +147,7 @@ private struct RunningRestore {
             // Without the final command, the chunks have no effect, whatever their outcome.
             throw Self.withoutEffect(error.status == .unknown ? .unreachable : error.status, error.message)
         }
+        progress.show("replacing the state")
         let (output, index) = try await end(backup)
         guard case .restored(let before, _) = output else {
             await abandon()
@@ -169,8 +176,10 @@ private struct RunningRestore {
 
     private mutating func gather(_ backup: KeyValueMachine) async throws(Failure) {
         try await send(.beginRestore(id), expecting: 0)
-        try await send(all: backup.leases, size: { _ in 32 }) { [id] in .restore(id, chunk: $0, items: [], leases: $1) }
-        try await send(all: backup.items, size: { 40 + $0.key.count + $0.value.count }) { [id] in
+        try await send("leases", all: backup.leases, size: { _ in 32 }) { [id] in
+            .restore(id, chunk: $0, items: [], leases: $1)
+        }
+        try await send("keys", all: backup.items, size: { 40 + $0.key.count + $0.value.count }) { [id] in
             .restore(id, chunk: $0, items: $1)
         }
     }
@@ -179,13 +188,18 @@ private struct RunningRestore {
     private typealias Chunk<Entry> = (UInt32, [Entry]) -> KeyValueCommand
 
     private mutating func send<Entry>(
-        all entries: some Sequence<Entry>, size: (Entry) -> Int, as chunk: Chunk<Entry>
+        _ name: String, all entries: @autoclosure () -> some Sequence<Entry>, size: (Entry) -> Int,
+        as chunk: Chunk<Entry>
     ) async throws(Failure) {
         var batch: [Entry] = []
         var bytes = 0
-        for entry in entries {
+        var sent: UInt64 = 0
+        let total = progress.isVisible ? entries().reduce(0) { $0 + UInt64(size($1)) } : 0
+        for entry in entries() {
             if !batch.isEmpty, bytes + size(entry) > chunkBytes || batch.count >= RestoreCommand.chunkEntries {
                 try await send(batch[...], as: chunk)
+                sent += UInt64(bytes)
+                progress.show("sending the \(name)", sent, of: total)
                 (batch, bytes) = ([], 0)
             }
             batch.append(entry)

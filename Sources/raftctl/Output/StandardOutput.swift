@@ -28,6 +28,20 @@ enum StandardOutput {
         _ = write(isatty(STDERR_FILENO) == 1 ? TerminalText.escapingControls(bytes) : bytes, to: STDERR_FILENO)
     }
 
+    /// Whether standard error is a terminal on which a line can be redrawn.
+    static var canRedrawError: Bool {
+        isatty(STDERR_FILENO) == 1 && getenv("TERM").map { String(cString: $0) } != "dumb"
+    }
+
+    /// Replaces the present line of the terminal on standard error, unless this process runs in the background.
+    static func redrawError(_ text: String) {
+        let foreground = tcgetpgrp(STDERR_FILENO)
+        guard foreground < 0 || foreground == getpgrp() else { return }
+        // Wrapping is off meanwhile, because a carriage return would not reach the start of a wrapped line.
+        let (start, end) = ("\r\u{1B}[K\u{1B}[?7l", "\u{1B}[?7h")
+        _ = write(Array(start.utf8) + TerminalText.escapingControls(Array(text.utf8)) + end.utf8, to: STDERR_FILENO)
+    }
+
     /// - Returns: The system's error, or nil.
     private static func write(_ bytes: [UInt8], to descriptor: CInt) -> CInt? {
         var rest = bytes[...]
