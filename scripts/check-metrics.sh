@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks the metrics of a real cluster with promtool, the checker of Prometheus: their format, names and units, over HTTP
-# and from raftctl. Also checks the table and the alerts in the guide "Metrics".
+# and from raftctl. Also checks the table in the guide "Metrics".
 #
 # usage: scripts/check-metrics.sh DIRECTORY-OF-PROGRAMS    the directory has raftd and raftctl
 set -euo pipefail
@@ -63,10 +63,6 @@ done
 # Some metrics appear only with TLS, or while a snapshot is sent. The table in the guide is generated, and has them all.
 sed -nE 's/^\| `([a-z_]+)` \| (gauge|counter) \|.*/# HELP \1 From the table.\n# TYPE \1 \2\n\1 0/p' "$guide" >"$directory/table"
 check "the table in $guide" "$directory/table"
-
-sed -n '/^groups:/,/^```/p' "$guide" | sed '$d' >"$directory/rules.yaml"
-grep -q 'alert:' "$directory/rules.yaml" || { echo "$guide has no alerts"; status=1; }
-output=$(promtool check rules "$directory/rules.yaml" 2>&1) || { echo "the alerts in $guide: $output"; status=1; }
 
 [ $status != 0 ] || echo "promtool accepts $(grep -h '^# TYPE' "$directory"/*.http "$directory/table" | sort -u | wc -l) metrics"
 exit $status

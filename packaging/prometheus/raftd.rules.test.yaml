@@ -1,0 +1,120 @@
+# Cases for `promtool test rules`. Each has series that must fire an alert, and similar ones that must not. A value lasts a minute.
+rule_files: [raftd.rules.yaml]
+tests:
+  - name: a job with another name is noticed
+    interval: 1m
+    input_series:
+      - { series: 'up{job="nodes", instance="a"}', values: 1x20 }
+    promql_expr_test:
+      - expr: &firing count by (alertname, job, instance, peer) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{ labels: '{alertname="RaftNotScraped"}', value: 1 }]
+
+  - name: a restart and an election fire nothing
+    interval: 1m
+    input_series:
+      - { series: 'up{job="raftd", instance="a"}', values: 1 0 0 1x5 }
+      - { series: 'up{job="raftd", instance="b"}', values: 1x8 }
+      - { series: 'raft_leader{job="raftd", instance="b"}', values: 1 1 0 2x5 }
+      - { series: 'raft_leader_changes_total{job="raftd", instance="b"}', values: 1 2 3 4x5 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 2m, exp_samples: [] }
+      - { expr: *firing, eval_time: 8m, exp_samples: [] }
+
+  - name: a leader that cannot be scraped is down, but still leads
+    interval: 1m
+    input_series:
+      - { series: 'up{job="raftd", instance="a"}', values: 0x5 }
+      - { series: 'up{job="raftd", instance="b"}', values: 1x5 }
+      - { series: 'raft_leader{job="raftd", instance="b"}', values: 1x5 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: [{ labels: '{alertname="RaftNodeDown", job="raftd", instance="a"}', value: 1 }]
+
+  - name: a healthy cluster hides neither one without a leader nor one that is down
+    interval: 1m
+    input_series:
+      - { series: 'raft_leader{job="raftd-healthy", instance="a"}', values: 2x5 }
+      - { series: 'raft_leader{job="raftd-healthy", instance="cut-off"}', values: 0x5 }
+      - { series: 'up{job="raftd-healthy", instance="a"}', values: 1x5 }
+      - { series: 'raft_leader{job="raftd-split", instance="b"}', values: 0x5 }
+      - { series: 'up{job="raftd-down", instance="c"}', values: 0x5 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{alertname="RaftNoLeader", job="raftd-split"}', value: 1 }
+          - { labels: '{alertname="RaftClusterDown", job="raftd-down"}', value: 1 }
+    alert_rule_test:
+      - alertname: RaftNoLeader
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { job: raftd-split, severity: critical }
+            exp_annotations:
+              summary: raftd-split has no leader, and accepts no writes
+              description: raftctl status names the voters that are missing. Start them, and delete nothing.
+
+  - name: a member stays behind while the leader changes again and again
+    interval: 1m
+    input_series:
+      - &up { series: 'up{job="raftd", instance="a"}', values: 1x60 }
+      - { series: 'raft_leader_changes_total{job="raftd", instance="a"}', values: 0+1x12 }
+      - { series: 'raft_peer_state{job="raftd", instance="a", peer="3", state="replicate"}', values: 0x5 stale }
+      - { series: 'raft_peer_state{job="raftd", instance="b", peer="3", state="replicate"}', values: _x6 0x6 }
+      - { series: 'raft_peer_state{job="raftd", instance="b", peer="1", state="replicate"}', values: 1x12 }
+      - { series: 'raft_peer_state{job="raftd", instance="b", peer="1", state="snapshot"}', values: 0x12 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="RaftLeaderChanges", job="raftd"}', value: 1 }
+          - { labels: '{alertname="RaftMemberBehind", job="raftd", peer="3"}', value: 1 }
+
+  - name: node a has every fault of a single node, and node b has none
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'raft_role{job="raftd", instance="a", role="learner"}', values: 1x20 }
+      - { series: 'raft_role{job="raftd", instance="b", role="learner"}', values: 0x14 1x5 }
+      - { series: 'raft_role{job="raftd", instance="b", role="follower"}', values: 1x20 }
+      - { series: 'raft_disk_full{job="raftd", instance="a"}', values: 1x20 }
+      - { series: 'raft_disk_full{job="raftd", instance="b"}', values: 0x20 }
+      - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="a", le="0.1"}', values: 0+95x20 }
+      - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="a", le="1"}', values: 0+100x20 }
+      - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="a", le="+Inf"}', values: 0+100x20 }
+      - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="b", le="0.1"}', values: 0+999x20 }
+      - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="b", le="1"}', values: 0+1000x20 }
+      - { series: 'raft_storage_commit_seconds_bucket{job="raftd", instance="b", le="+Inf"}', values: 0+1000x20 }
+      - { series: 'raft_snapshots_failed_total{job="raftd", instance="a"}', values: 0+1x20 }
+      - { series: 'raft_snapshots_failed_total{job="raftd", instance="b"}', values: 0 1x19 }
+      - { series: 'raft_halted_before_index{job="raftd", instance="a"}', values: 57x20 }
+      - { series: 'raft_halted_before_index{job="raftd", instance="b"}', values: 0x20 }
+      - { series: 'raft_state_differs{job="raftd", instance="a"}', values: 1x20 }
+      - { series: 'raft_state_differs{job="raftd", instance="b"}', values: 0x20 }
+      - { series: 'raft_certificate_expiry_seconds{job="raftd", instance="a"}', values: 1200000x20 }
+      - { series: 'raft_certificate_expiry_seconds{job="raftd", instance="b"}', values: 1300000x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="RaftNodeWithoutVote", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftDiskFull", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftDiskSlow", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftSnapshotsFail", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftMachineHalted", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftStateDiffers", job="raftd", instance="a"}', value: 1 }
+          - { labels: '{alertname="RaftCertificateExpires", job="raftd", instance="a"}', value: 1 }
+
+  - name: only a store that is near its limit fires
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'keyvalue_size_bytes{job="raftd", instance="a"}', values: 81x12 }
+      - { series: 'keyvalue_size_limit_bytes{job="raftd", instance="a"}', values: 100x12 }
+      - { series: 'keyvalue_size_bytes{job="raftd-small", instance="b"}', values: 79x12 }
+      - { series: 'keyvalue_size_limit_bytes{job="raftd-small", instance="b"}', values: 100x12 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: [{ labels: '{alertname="RaftStoreAlmostFull", job="raftd"}', value: 1 }]

@@ -1,0 +1,114 @@
+# Alerts for Prometheus. Scrape each cluster in a job of its own, with a name that begins with "raftd".
+# After a change: promtool test rules raftd.rules.test.yaml
+groups:
+  - name: raftd
+    rules:
+      - alert: RaftNotScraped
+        expr: absent(up{job=~"raftd.*"})
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus has no job for raftd, so no other alert can fire"
+          description: Give the job a name that begins with raftd, and check its targets.
+
+      - alert: RaftClusterDown
+        expr: max by (job) (up{job=~"raftd.*"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node of {{ $labels.job }} answers"
+          description: Check the hosts, the network, and the certificate of Prometheus.
+
+      - alert: RaftNodeDown
+        expr: up{job=~"raftd.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: Start it, or read its log. The cluster can lose one voter less.
+
+      # Asks all nodes, so it is silent if only the leader cannot be scraped.
+      - alert: RaftNoLeader
+        expr: max by (job) (raft_leader) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }} has no leader, and accepts no writes"
+          description: raftctl status names the voters that are missing. Start them, and delete nothing.
+
+      # A restart of three nodes, one after another, changes the leader up to three times.
+      - alert: RaftLeaderChanges
+        expr: max by (job) (increase(raft_leader_changes_total[30m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader of {{ $labels.job }} changes often"
+          description: Look for slow disks, hosts or links in the logs, or raise raft.election.
+
+      # Only the leader reports this. Without the label instance, the alert outlasts a change of leader.
+      - alert: RaftMemberBehind
+        expr: max by (job, peer) (raft_peer_state{state="replicate"}) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.peer }} of {{ $labels.job }} does not keep up with the leader"
+          description: raftctl status says why.
+
+      - alert: RaftNodeWithoutVote
+        expr: raft_role{role="learner"} == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has no vote"
+          description: Unless it was added as a learner, it has lost its data. Check its disk, and run raftctl member promote.
+
+      - alert: RaftDiskFull
+        expr: raft_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full"
+          description: Free some space, or enlarge the disk. Delete nothing in the data directory.
+
+      - alert: RaftDiskSlow
+        expr: histogram_quantile(0.99, rate(raft_storage_commit_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes to the disk of {{ $labels.instance }} take more than 100 ms"
+          description: Check the disk, and what else uses it.
+
+      - alert: RaftSnapshotsFail
+        expr: increase(raft_snapshots_failed_total[1h]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot take or receive snapshots"
+          description: Its log says why. Check the space on its disk.
+
+      - alert: RaftMachineHalted
+        expr: raft_halted_before_index > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The state machine of {{ $labels.instance }} has halted"
+          description: raftctl status has the reason. See the guide Emergencies.
+
+      - alert: RaftStateDiffers
+        expr: raft_state_differs == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The state of {{ $labels.instance }} differs from that of other members"
+          description: Run raftctl verify, and see the guide Emergencies.
+
+      - alert: RaftCertificateExpires
+        expr: raft_certificate_expiry_seconds < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within 14 days"
+          description: Renew it. The node loads the new file by itself.
+
+      - alert: RaftStoreAlmostFull
+        expr: max by (job) (keyvalue_size_bytes / keyvalue_size_limit_bytes) > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The key-value store of {{ $labels.job }} is almost at its limit"
+          description: Delete keys, or raise the limit with raftctl store limits.
