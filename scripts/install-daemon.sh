@@ -2,13 +2,13 @@
 # Installs a daemon, with raftctl and what belongs to them: units of systemd, an example of a configuration, completions, manual
 # pages. The files in packaging are those of raftd; for another daemon they get its name.
 #
-# usage: scripts/install-daemon.sh DAEMON RAFTCTL GENERATE-MANUAL        paths of programs
+# usage: scripts/install-daemon.sh DAEMON RAFTCTL [GENERATE-MANUAL]      paths of programs; without the last, no manual pages
 #        DESTDIR, PREFIX, UNIT_TYPE and MANUAL_DATE are variables of the Makefile.
 set -euo pipefail
-usage="usage: $0 DAEMON RAFTCTL GENERATE-MANUAL"
+usage="usage: $0 DAEMON RAFTCTL [GENERATE-MANUAL]"
 program=$(realpath "${1:?$usage}")
 raftctl=$(realpath "${2:?$usage}")
-generate_manual=$(realpath "${3:?$usage}")
+generate_manual=${3:+$(realpath "$3")}
 daemon=$(basename "$program")
 root=${DESTDIR:-}${PREFIX:?}
 cd "$(dirname "$0")/.."
@@ -21,15 +21,17 @@ render() {
 }
 
 install -D -m 755 -t "$root/bin" "$program" "$raftctl"
-for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target; do
+for unit in raftd@.service raftd-peer@.socket raftd-client@.socket raftd.target raftd-{backup,verify}@.{service,timer}; do
     render "$unit" "lib/systemd/system/${unit/raftd/$daemon}"
 done
 # systemd sends the signal itself then.
 [ "$UNIT_TYPE" != notify-reload ] || sed -i '/^ExecReload=/d' "$root/lib/systemd/system/$daemon@.service"
+install -D -m 755 packaging/rotate-backups.sh "$root/lib/$daemon/rotate-backups"
 render raftd.sysusers "lib/sysusers.d/$daemon.conf"
 render raftd.tmpfiles "lib/tmpfiles.d/$daemon.conf"
 render raftd.catalog "lib/systemd/catalog/$daemon.catalog"
 render example.yaml "share/doc/$daemon/example.yaml"
+render prometheus/raftd.rules.yaml "share/doc/$daemon/$daemon.rules.yaml"
 # Another daemon need not have the gateway that the example mentions.
 [ "$daemon" = raftd ] || sed -i '/^# .*etcd[:,]/d' "$root/share/doc/$daemon/example.yaml"
 
@@ -42,9 +44,10 @@ for path in "$program" "$raftctl"; do
     "$path" --generate-completion-script bash >"$share/bash-completion/completions/$name"
     "$path" --generate-completion-script zsh >"$share/zsh/site-functions/_$name"
     "$path" --generate-completion-script fish >"$share/fish/vendor_completions.d/$name.fish"
+    [ -n "$generate_manual" ] || continue
     section=$([ "$path" = "$raftctl" ] && echo 1 || echo 8)
     # The page has the name of the command, which can differ from that of the file.
     "$generate_manual" "$path" --section "$section" --date "${MANUAL_DATE:?}" --output-directory "$pages"
     sed 's/^$/.Pp/' "$pages"/*."$section" >"$share/man/man$section/$name.$section"
 done
-scripts/write-manual-of-keys.sh "$program" "$MANUAL_DATE" >"$share/man/man5/$daemon.yaml.5"
+[ -z "$generate_manual" ] || scripts/write-manual-of-keys.sh "$program" "$MANUAL_DATE" >"$share/man/man5/$daemon.yaml.5"
