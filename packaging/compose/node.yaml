@@ -1,0 +1,8 @@
+# The settings of all nodes in compose.yaml. Each gets its id from the variable RAFTD_NODE_ID.
+cluster: demo
+node: { data: /data/raft }
+members: ["1=tcp:raft-1:7100", "2=tcp:raft-2:7100", "3=tcp:raft-3:7100"]
+bootstrap: true
+transport: { listen: ["tcp:0.0.0.0:7100"], unix: { allowInsecureTCP: true } }
+clients: { listen: ["tcp:0.0.0.0:7200"], allowInsecureTCP: true }
+metrics: { listen: ["tcp:0.0.0.0:9464"], allowInsecureTCP: true }

@@ -1,0 +1,179 @@
+# Three nodes with TLS, for Kubernetes 1.28 or later. Set the image, and first create the Secret raft-keys and the ConfigMap
+# raft-certificates. The guide "Containers" has the commands.
+apiVersion: v1
+kind: ConfigMap
+metadata: { name: raft-settings }
+data:
+  # The StatefulSet adds the settings that differ between the nodes, as environment variables.
+  node.yaml: |
+    cluster: demo
+    node: { data: /data/raft }
+    members: ["1=tcp:raft-1.raft:7100", "2=tcp:raft-2.raft:7100", "3=tcp:raft-3.raft:7100"]
+    bootstrap: true
+    transport: { listen: ["tcp:0.0.0.0:7100"] }
+    clients: { listen: ["tcp:0.0.0.0:7200"] }
+    metrics: { listen: ["tcp:0.0.0.0:9464"] }
+    tls: { key: /run/secrets/raftd/member.key, authorities: /run/certificates/authorities.pem }
+    raft:
+      # Pods share their hosts, and may be in different zones.
+      heartbeat: 100ms
+      election: 500ms..1s
+      # kubectl rollout undo stays possible until raftctl raise-version.
+      holdVersion: true
+---
+# Gives the pods their names. It includes pods that are not ready, because a node gets ready only after it has found the others.
+apiVersion: v1
+kind: Service
+metadata: { name: raft }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: raft }
+  ports:
+    - { name: members, port: 7100 }
+    - { name: metrics, port: 9464 }
+---
+# The address for clients. It leads to a node that is ready.
+apiVersion: v1
+kind: Service
+metadata: { name: raft-clients }
+spec:
+  selector: { app.kubernetes.io/name: raft }
+  ports:
+    - { name: clients, port: 7200 }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: { name: raft }
+spec:
+  serviceName: raft
+  # This number does not change the membership, and must match it.
+  replicas: 3
+  ordinals: { start: 1 }
+  # No pod gets ready alone, so all must start together. An update still replaces one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: { app.kubernetes.io/name: raft }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: raft }
+    spec:
+      # Enough for the handover (node.handover), pending answers (clients.drain) and closing the files.
+      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      affinity:
+        # The loss of one host must not take two members.
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app.kubernetes.io/name: raft }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: raft }
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: raftd
+          image: registry.example/raftd:0.1.0
+          env:
+            - name: POD
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: RAFTD_NODE_ID
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            - { name: RAFTD_TRANSPORT_ADVERTISE, value: "tcp:$(POD).raft:7100" }
+            # Clients in other namespaces must find the leader too.
+            - { name: RAFTD_CLIENTS_ADVERTISE, value: "tcp:$(POD).raft.$(NAMESPACE).svc:7200" }
+            - { name: RAFTD_TLS_CERTIFICATE, value: /run/certificates/member-$(RAFTD_NODE_ID).pem }
+            # For raftctl in kubectl exec.
+            - { name: RAFTCTL_CERTIFICATE, value: $(RAFTD_TLS_CERTIFICATE) }
+            - { name: RAFTCTL_KEY, value: /run/secrets/raftd/member.key }
+            - { name: RAFTCTL_AUTHORITIES, value: /run/certificates/authorities.pem }
+          ports:
+            - { name: members, containerPort: 7100 }
+            - { name: clients, containerPort: 7200 }
+            - { name: metrics, containerPort: 9464 }
+          # A node verifies its data before it listens. It may take an hour for that.
+          startupProbe:
+            httpGet: { scheme: HTTPS, port: metrics, path: /livez }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
+          # Never /readyz: a restart does not bring a quorum back.
+          livenessProbe:
+            httpGet: { scheme: HTTPS, port: metrics, path: /livez }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # A node that has lost its volume returns without a vote. /readyz calls such a learner ready, but updates and evictions
+          # must wait until it votes again. An election is shorter than three failures.
+          readinessProbe:
+            exec:
+              command:
+                - bash
+                - -c
+                - set -o pipefail; curl -sSk --fail-with-body --noproxy '*' https://127.0.0.1:9464/readyz | sed /learner/q1
+            periodSeconds: 3
+            timeoutSeconds: 3
+            failureThreshold: 3
+          # Set no limit for the processor: a throttled leader misses heartbeats. Plan memory for twice the state.
+          resources:
+            requests: { cpu: 500m, memory: 1Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: settings, mountPath: /etc/raftd, readOnly: true }
+            # Kubernetes updates this folder, and the node loads a renewed certificate by itself.
+            - { name: certificates, mountPath: /run/certificates, readOnly: true }
+            # The container sees only its own key. A new key needs a new pod.
+            - { name: keys, mountPath: /run/secrets/raftd/member.key, subPathExpr: member-$(RAFTD_NODE_ID).key, readOnly: true }
+      volumes:
+        - { name: settings, configMap: { name: raft-settings } }
+        - { name: certificates, configMap: { name: raft-certificates } }
+        # The mode is 0440.
+        - { name: keys, secret: { secretName: raft-keys, defaultMode: 288 } }
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec:
+        accessModes: [ReadWriteOnce]
+        # Plan five times the size of the state.
+        resources: { requests: { storage: 10Gi } }
+---
+# When hosts are drained, a second pod goes only after the first one is ready again.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: { name: raft }
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: raft }
+---
+# Only members reach the port for members. The other ports are open to all who have a certificate.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: { name: raft }
+spec:
+  podSelector:
+    matchLabels: { app.kubernetes.io/name: raft }
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 7100 }]
+      from:
+        - podSelector:
+            matchLabels: { app.kubernetes.io/name: raft }
+    - ports: [{ port: 7200 }, { port: 9464 }]
