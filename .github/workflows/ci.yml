@@ -1,0 +1,34 @@
+# All steps are in .ci/run, so that they run in the same way on your computer.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+# A new push to a pull request ends the run for the previous one.
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: swift:6.3-noble
+      # Tests kill processes, which an init must reap. The thread sanitizer turns off address randomisation.
+      options: --init --cap-add SYS_PTRACE --security-opt seccomp=unconfined
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      # The scripts install everything else that they need.
+      - run: scripts/install-packages.sh make python3 curl procps
+      # The checkout belongs to the user of the runner, and the container runs as root.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
