@@ -49,8 +49,8 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
-	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd test-system trace-levels trace-cost \
-	budget core bench lint docs release static install deb deps
+	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
+	test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
 # uses it too, through etcd's API.
@@ -158,7 +158,8 @@ raft-check: switches
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
-release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd
+release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
+	check-packaging
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, and work.
 check-static: static
@@ -172,6 +173,11 @@ check-static: static
 # under faults. Needs root. PARTS chooses some: see the script.
 check-etcd: $(CHECKED)
 	@scripts/etcd/check.sh $(PARTS)
+
+# Checks the files that people deploy with their real tools, and runs nodes as these files say. Needs root. PARTS chooses
+# some: see the script.
+check-packaging: $(CHECKED)
+	@scripts/packaging/check.sh $(PARTS)
 
 # The traits that no other build has: fewer levels of events, and no journald.
 check-traits: trace-levels

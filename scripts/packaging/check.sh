@@ -1,0 +1,91 @@
+#!/bin/bash
+# Checks the files that people deploy, and the GitHub workflow. No part needs a container engine. Each gets the tools that it needs.
+#
+# usage: scripts/packaging/check.sh [PART...]    by default all parts, as for `make check-packaging`
+#
+#   alerts       promtool accepts the alerts, and they fire when their cases say so
+#   workflow     actionlint accepts the workflow
+#   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
+#   compose      Compose accepts its file, and three nodes run as the file says; needs root
+#   kubernetes   the API server and the controllers of Kubernetes start, update and evict three nodes; needs root
+#   timers       a real systemd runs the services for backups and for verify; needs root
+#
+# BINARIES is the directory of raftd and raftctl, with the trait TLS; by default .build/static/release.
+. "$(dirname "$0")/../etcd/common.sh"
+BINARIES=$(realpath -m "${BINARIES:-$here/../../.build/static/release}")
+export BINARIES PATH=$PATH:/usr/sbin:/sbin
+cd "$here/../.."
+tools=$cache/swift-raft-packaging
+
+# get PROGRAM: puts a program that Debian does not have on the path.
+get() {
+    PATH=$PATH:$tools/$1/bin
+    ! command -v "$1" >/dev/null || return 0
+    command -v micromamba >/dev/null || fail "$1 is missing: put it on the path, or install micromamba, which gets it from conda-forge"
+    micromamba create -q -y -p "$tools/$1" -c conda-forge "$1" >&2 || fail "cannot get $1 from conda-forge: put it on the path"
+}
+# check WHAT COMMAND...: the command must succeed.
+check() {
+    "${@:2}" >"$work/output" 2>&1 || { cat "$work/output" && fail "FAILED: $1"; }
+    echo "ok: $1"
+}
+# Runs nodes in a network of their own, which this host does not reach. All processes end with the script.
+run_containers() {
+    [ "$(id -u)" = 0 ] || fail "run this as root: it makes namespaces"
+    need bwrap bubblewrap && need ip iproute2 && need curl curl && need openssl openssl && need python3 python3
+    unshare --net --pid --mount-proc --kill-child "scripts/packaging/$1" "$(mktemp -d -p "$work")"
+}
+
+[ $# -gt 0 ] || set -- alerts workflow image compose kubernetes timers
+for part; do
+    echo "== $part"
+    case $part in
+        alerts | workflow) ;;
+        *) [ -x "$BINARIES/raftd" ] || fail "raftd is not in $BINARIES: run make static, or set BINARIES" ;;
+    esac
+    case $part in
+        alerts)
+            # The package is only unpacked, because installing it would start a server.
+            PATH=$PATH:$tools/prometheus/usr/bin
+            command -v promtool >/dev/null || scripts/install-packages.sh --unpack "$tools/prometheus" prometheus
+            rules=packaging/prometheus/raftd.rules
+            check 'the alerts are valid' promtool check rules --lint-fatal $rules.yaml
+            check 'their cases pass' promtool test rules $rules.test.yaml
+            check 'each alert fires in a case' diff <(sed -n 's/.*- alert: //p' $rules.yaml | sort) \
+                <(grep -oP 'alertname="\K\w+' $rules.test.yaml | sort -u)
+            ;;
+        workflow)
+            get actionlint
+            check 'actionlint accepts the workflow' actionlint .github/workflows/*.yml
+            check 'the workflow, the dev container and the image have the same Swift' test "$(grep -ho 'swift:[0-9][-.a-z0-9]*' \
+                .github/workflows/ci.yml .devcontainer/devcontainer.json packaging/Dockerfile | uniq -c | awk '{ print $1 }')" = 3
+            ;;
+        image)
+            mkdir "$work/context"
+            sed -n 's/^!//p' packaging/Dockerfile.dockerignore | tar --create --exclude '.build*' --files-from - |
+                tar --extract --directory "$work/context"
+            check 'the context has every target of the package' swift package --package-path "$work/context" describe
+            check 'make static can start in it' make --directory "$work/context" --dry-run static
+            # The others are in the base image, or are linked statically by `make static`.
+            for library in $(readelf -d "$BINARIES"/{raftd,raftctl} | grep -oP 'NEEDED.*\[\Klib[^.]+' | sort -u |
+                grep -vE '^lib(c|m|dl|pthread|gcc_s|stdc\+\+|swift.*|_?Foundation.*|dispatch|BlocksRuntime)$'); do
+                check "the image installs $library" grep -qE "apt-get install.* $library-?[0-9]" packaging/Dockerfile
+            done
+            ;;
+        compose)
+            docker compose version >/dev/null 2>&1 || get docker-compose
+            run_containers compose.py
+            ;;
+        kubernetes)
+            get_etcd
+            get_kubernetes
+            command -v kube-controller-manager >/dev/null || fail "kube-controller-manager is missing: put it beside kube-apiserver"
+            run_containers kubernetes.py
+            ;;
+        timers)
+            need systemd-nspawn systemd-container && need pgrep procps
+            Tests/System/timers.sh "$BINARIES"
+            ;;
+        *) fail "unknown part '$part': the first lines of this file list them" ;;
+    esac
+done

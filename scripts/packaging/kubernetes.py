@@ -1,0 +1,244 @@
+#!/usr/bin/env python3
+"""Gives packaging/kubernetes/raft.yaml to a real API server with the real controllers for StatefulSets and disruption budgets,
+with the commands of the guide "Containers". check.sh starts this.
+
+This script does the work of the scheduler and the kubelet: it runs each pod as its specification says, and reports its probes.
+"""
+import base64
+import json
+import os
+import re
+import secrets
+import shutil
+import ssl
+import subprocess
+import time
+import urllib.error
+import urllib.request
+
+from containers import BINARIES, ROOT, WORK, Container, attempt, check, eventually, make_network, run, running
+
+NAMESPACE = "storage"
+PODS = ["raft-1", "raft-2", "raft-3"]
+GUIDE = (ROOT / "Sources/RaftDaemon/Documentation.docc/Containers.md").read_text()
+# Like the kubelet, this has no certificate and checks none.
+unverified = urllib.request.build_opener(
+    urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl._create_unverified_context()))
+token = secrets.token_hex(16)
+
+
+def start(*command):
+    with (WORK / f"{command[0]}.log").open("w") as log:
+        subprocess.Popen(command, stdout=log, stderr=log)
+
+
+def start_kubernetes():
+    run("openssl", "genrsa", "-out", "key", "2048")
+    (WORK / "tokens").write_text(f"{token},admin,1,system:masters\n")
+    (WORK / "kubeconfig").write_text(json.dumps({
+        "apiVersion": "v1", "kind": "Config", "current-context": "test",
+        "clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:6443", "insecure-skip-tls-verify": True}}],
+        "users": [{"name": "test", "user": {"token": token}}],
+        "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test", "namespace": NAMESPACE}}]}))
+    os.environ.update(KUBECONFIG=str(WORK / "kubeconfig"), KUBECACHEDIR=str(WORK / "cache"))
+    start("etcd", "--data-dir", "etcd", "--unsafe-no-fsync", "--listen-peer-urls", "http://127.0.0.1:2380",
+          "--listen-client-urls", "http://127.0.0.1:2379", "--advertise-client-urls", "http://127.0.0.1:2379")
+    start("kube-apiserver", "--etcd-servers", "http://127.0.0.1:2379", "--bind-address", "127.0.0.1",
+          "--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none", "--cert-dir", "server",
+          "--token-auth-file", "tokens", "--authorization-mode", "RBAC", "--service-cluster-ip-range", "10.96.0.0/24",
+          "--service-account-issuer", "https://127.0.0.1", "--service-account-key-file", "key",
+          "--service-account-signing-key-file", "key")
+    eventually(run("kube-apiserver", "--version").strip() + " runs", lambda: attempt("kubectl", "get", "--raw", "/readyz").stdout == "ok")
+    start("kube-controller-manager", "--kubeconfig", "kubeconfig", "--controllers", "statefulset,disruption,serviceaccount",
+          "--leader-elect=false", "--secure-port", "0")
+    run("kubectl", "create", "namespace", NAMESPACE)
+    run("kubectl", "label", "namespace", NAMESPACE, *(f"pod-security.kubernetes.io/{m}=restricted" for m in ["enforce", "warn"]))
+
+
+def api(path, body=None, method=None, group="api/v1"):
+    kind = "application/strategic-merge-patch+json" if method == "PATCH" else "application/json"
+    request = urllib.request.Request(
+        f"https://127.0.0.1:6443/{group}/namespaces/{NAMESPACE}/{path}", body and json.dumps(body).encode(),
+        {"Authorization": f"Bearer {token}", "Content-Type": kind}, method=method)
+    with unverified.open(request) as answer:
+        return json.load(answer)
+
+
+def follow_guide(text):
+    """Runs the commands in the guide's block that contains `text`."""
+    block = next(block for block in re.findall(r"(?s)```sh\n(.*?)```", GUIDE) if text in block)
+    run("bash", "-e", "-o", "pipefail", "-c", block)
+
+
+def fill_volume(pod, volume):
+    """Returns the folder of a volume, with the owners and modes that the kubelet gives it."""
+    group = pod["spec"]["securityContext"]["fsGroup"]
+    if claim := volume.get("persistentVolumeClaim"):
+        folder = WORK / claim["claimName"]
+        (folder / "lost+found").mkdir(0o700, parents=True, exist_ok=True)
+        os.chown(folder, 0, group)
+        folder.chmod(0o2775)
+        return folder
+    if source := volume.get("secret"):
+        files = {name: base64.b64decode(text) for name, text in api(f"secrets/{source['secretName']}")["data"].items()}
+    else:
+        source = volume["configMap"]
+        files = {name: text.encode() for name, text in api(f"configmaps/{source['name']}")["data"].items()}
+    folder = WORK / pod["metadata"]["uid"] / volume["name"]
+    (folder / "..data").mkdir(parents=True, exist_ok=True)
+    for name, content in files.items():
+        file = folder / "..data" / name
+        file.write_bytes(content)
+        os.chown(file, 0, group)
+        file.chmod(source["defaultMode"])
+        if not (folder / name).exists():
+            (folder / name).symlink_to(f"..data/{name}")
+    return folder
+
+
+def start_pod(pod):
+    metadata, spec, container = pod["metadata"], pod["spec"], pod["spec"]["containers"][0]
+    api(f"pods/{metadata['name']}/binding", {"metadata": {"name": metadata["name"]}, "target": {"name": "host"}})
+    fields = {"metadata.name": metadata["name"], "metadata.namespace": metadata["namespace"],
+              **{f"metadata.labels['{name}']": value for name, value in metadata["labels"].items()}}
+    environment = {}
+
+    def expand(text):
+        return re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], text)
+
+    for variable in container["env"]:
+        source = variable.get("valueFrom")
+        environment[variable["name"]] = fields[source["fieldRef"]["fieldPath"]] if source else expand(variable["value"])
+    folders = {volume["name"]: fill_volume(pod, volume) for volume in spec["volumes"]}
+    mounts = [((folders[m["name"]] / expand(m.get("subPathExpr", ""))).resolve(), m["mountPath"], m.get("readOnly", False))
+              for m in container["volumeMounts"]]
+    service = api(f"services/{spec['subdomain']}")["spec"]
+    assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"], "pods that are not ready have no names"
+    name = f"{spec['hostname']}.{spec['subdomain']}"
+    Container([metadata["name"], name, f"{name}.{NAMESPACE}.svc"], environment, mounts).pod = pod
+
+
+def passes(name, kind):
+    """Runs the probe of this kind, such as "liveness"."""
+    running[name].require_running()
+    container = running[name].pod["spec"]["containers"][0]
+    probe = container[kind + "Probe"]
+    if "exec" in probe:
+        return running[name].execute("timeout", probe["timeoutSeconds"], *probe["exec"]["command"]).returncode == 0
+    request = probe["httpGet"]
+    port = next(port["containerPort"] for port in container["ports"] if port["name"] == request["port"])
+    try:
+        url = f"{request['scheme'].lower()}://{running[name].address}:{port}{request['path']}"
+        with unverified.open(url, timeout=probe["timeoutSeconds"]):
+            return True
+    except OSError:
+        return False
+
+
+stopped = []
+last_success = {}
+
+
+def ready_pods(held=()):
+    """Does one round of the kubelet's work, and returns the names of the ready pods. Pods in `held` are not started."""
+    ready = []
+    for pod in api("pods")["items"]:
+        name = pod["metadata"]["name"]
+        if "deletionTimestamp" in pod["metadata"]:
+            if name in running:
+                stopped.append(running[name])
+                running[name].stop(grace=pod["spec"]["terminationGracePeriodSeconds"])
+            api(f"pods/{name}", {"gracePeriodSeconds": 0}, "DELETE")
+        elif name in running:
+            was_ready = any(c["type"] == "Ready" and c["status"] == "True" for c in pod["status"].get("conditions", []))
+            probe = pod["spec"]["containers"][0]["readinessProbe"]
+            if is_ready := passes(name, "readiness"):
+                last_success[name] = time.monotonic()
+            elif was_ready:
+                is_ready = time.monotonic() - last_success[name] < probe["failureThreshold"] * probe["periodSeconds"]
+            if is_ready != was_ready:
+                condition = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": run("date", "-u", "+%FT%TZ").strip()}
+                api(f"pods/{name}/status", {"status": {"phase": "Running", "conditions": [condition]}}, "PATCH")
+            ready += [name] * is_ready
+        elif name not in held:
+            start_pod(pod)
+    return ready
+
+
+def evicts(name, query=""):
+    try:
+        return bool(api(f"pods/{name}/eviction{query}", {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}))
+    except urllib.error.HTTPError as error:
+        if error.code != 429:
+            raise
+        return False
+
+
+def is_updated():
+    found = api("statefulsets/raft", group="apis/apps/v1")
+    status = found["status"]
+    return (status["observedGeneration"] == found["metadata"]["generation"]
+            and status.get("updatedReplicas") == status.get("readyReplicas") == 3)
+
+
+def expiry(name):
+    return float(re.search(r"(?m)^raft_certificate_expiry_seconds (.*)", running[name].raftctl("metrics"))[1])
+
+
+os.umask(0o022)
+os.chdir(WORK)
+for folder in ["scripts", "packaging"]:
+    (WORK / folder).symlink_to(ROOT / folder)
+make_network()
+start_kubernetes()
+
+follow_guide("raft-keys")
+run("kubectl", "apply", "--validate=strict", "--warnings-as-errors", "--filename", "packaging/kubernetes/raft.yaml")
+check("the commands of the guide work, and the pods meet the security standard 'restricted'", True)
+
+eventually("a node alone is alive, but not ready", lambda: not ready_pods(held=PODS[1:]) and "raft-1" in running
+           and [passes("raft-1", kind) for kind in ["startup", "liveness", "readiness"]] == [True, True, False])
+eventually("three pods are ready", lambda: ready_pods() == PODS)
+running["raft-1"].raftctl("put", "first", "one")
+check("raftctl works in each pod", all(running[name].raftctl("get", "first").strip() == "one" for name in PODS))
+check("a container has only its own key",
+      running["raft-2"].execute("sh", "-c", "cat $(find /run /etc -name '*.key')").stdout == (WORK / "certificates/member-2.key").read_text())
+client = [f"{BINARIES}/raftctl", "--endpoint", f"tcp:{running['raft-3'].address}:7200", "get", "first"]
+check("a client needs a certificate", attempt(*client).returncode != 0 and run(
+    *client, "--timeout", "60s", "--certificate", "certificates/client-read.pem", "--key", "certificates/client-read.key",
+    "--authorities", "certificates/authorities.pem").strip() == "one")
+
+run("kubectl", "rollout", "restart", "statefulset/raft")
+fewest = 3
+
+
+def update_has_ended():
+    global fewest
+    ready = ready_pods()
+    fewest = min(fewest, len(ready))
+    if ready:
+        running[ready[0]].raftctl("put", "during", "update")
+    return ready == PODS and is_updated()
+
+
+eventually("an update replaces the pods, and no write fails", update_has_ended)
+check("it replaced one at a time", len(stopped) == 3 and fewest == 2)
+check("leaders handed over", any(container.has_handed_over() for container in stopped))
+
+follow_guide("--days")
+for volume in running["raft-1"].pod["spec"]["volumes"]:
+    fill_volume(running["raft-1"].pod, volume)
+eventually("a node loads a renewed certificate by itself", lambda: expiry("raft-1") > 100 * 86400)
+
+eventually("a pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-3"))
+eventually("it stops", lambda: ready_pods(held=["raft-3"]) == PODS[:2] and "raft-3" not in running)
+check("the budget refuses a second eviction", not evicts("raft-2"))
+
+shutil.rmtree(WORK / "data-raft-3")
+eventually("a node whose volume was lost comes back as a learner", lambda: ready_pods() and "raft-3" in running
+           and running["raft-3"].execute("curl", "--fail", "--insecure", "https://127.0.0.1:9464/readyz").returncode == 0
+           and re.search(r"(?m)^3 +learner", running["raft-1"].raftctl("member", "list")))
+check("it is not ready, and no other pod can be evicted", ready_pods() == PODS[:2] and not evicts("raft-2"))
+running["raft-1"].raftctl("member", "promote", "3")
+eventually("after its promotion, another pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-2", "?dryRun=All"))
+check("all states are equal", running["raft-1"].raftctl("verify").count("equal") >= 3)
