@@ -28,11 +28,6 @@ final class CallerQueue: TimedQueue {
 
     func schedule(_ job: any Job) { queue.schedule(job) }
 
-    // The concurrency pool runs tasks in order, so that tasks that are ready now run first.
-    func scheduleBehindOthers(_ job: any Job) {
-        if queue.append(job) { queue.relief.yield() }
-    }
-
     func schedule(_ job: any Job, at instant: Instant) {
         let id = UInt64(UInt(bitPattern: ObjectIdentifier(job)))
         if instant == .distantFuture {
@@ -70,7 +65,7 @@ private final class JobQueue: Sendable {
 
     /// Queues a job.
     /// - Returns: Whether no thread runs jobs, so that the caller must start `work`.
-    func append(_ job: any Job) -> Bool {
+    private func append(_ job: any Job) -> Bool {
         state.withLock { state in
             state.jobs.append(job)
             defer { state.isRunning = true }

@@ -27,7 +27,6 @@ final class Mailbox: Job, @unchecked Sendable {
         var isScheduled = true
         var isClosed = false
         var droppedMessages: UInt64 = 0
-        var pace = AdaptiveBatching()
 
         /// Returns whether the driver is idle, so that the caller must schedule it.
         mutating func wake() -> Bool {
@@ -101,8 +100,7 @@ final class Mailbox: Job, @unchecked Sendable {
             if state.isClosed { return .closed }
             if state.contents.proposals.count >= maximumCalls { return .full }
             state.contents.proposals.append(proposal)
-            guard state.wake() else { return .queued }
-            return state.pace.gathers() ? .wakeBehindOthers : .wake
+            return state.wake() ? .wake : .queued
         }
         finish(posting) { tally.fail(proposal, $0) }
     }
@@ -132,15 +130,13 @@ final class Mailbox: Job, @unchecked Sendable {
         finish(posting) { read.fail($0) }
     }
 
-    private enum Posting { case wake, wakeBehindOthers, queued, full, closed }
+    private enum Posting { case wake, queued, full, closed }
 
     /// Does the part of a post that must not hold the lock.
     @inline(__always)
     private func finish(_ posting: Posting, refuse: (RaftError) -> Void) {
         switch posting {
         case .wake: queue.schedule(self)
-        // The others may post too, which makes a larger batch.
-        case .wakeBehindOthers: queue.scheduleBehindOthers(self)
         case .queued: break
         case .full: refuse(.tooManyCalls)
         case .closed: refuse(.shutDown)
@@ -165,7 +161,6 @@ final class Mailbox: Job, @unchecked Sendable {
                 state.isScheduled = false
                 return false
             }
-            state.pace.drained(state.contents.proposals.count)
             swap(&state.contents, &contents)
             return true
         }
@@ -183,47 +178,4 @@ final class Mailbox: Job, @unchecked Sendable {
 
     /// Releases the reader, as a crash of the process would. No call ends.
     func discard() { reader = nil }
-}
-
-/// A policy that decides whether a proposal wakes the driver at once, or lets more proposals gather first.
-///
-/// With one client, waking at once is faster. With many clients, gathering is faster, because a batch costs little more
-/// than a single command. The driver does not know the number of clients. So it lets proposals gather now and then: if
-/// it finds many of them, it does so again; if it finds few, it wakes at once for a while.
-///
-/// This matters only where the driver runs on its caller's thread, as in a cluster in memory. An event loop reads all
-/// its sockets before the driver runs.
-struct AdaptiveBatching: Sendable {
-    /// The number of proposals in one drain that makes gathering worth a thread switch.
-    private static let crowd = 8
-    private static let shortest = 64
-    private static let longest = 4096
-
-    /// The number of wake-ups without gathering that are left before the next trial.
-    private var atOnce = Self.shortest
-    private var interval = Self.shortest
-    /// Whether the next drain follows a wake-up that let proposals gather.
-    private var isTrial = false
-
-    /// Returns whether an idle driver should let more proposals arrive before it runs.
-    mutating func gathers() -> Bool {
-        if atOnce > 0 {
-            atOnce -= 1
-            return false
-        }
-        isTrial = true
-        return true
-    }
-
-    /// Records that the driver took `count` proposals from its mailbox.
-    mutating func drained(_ count: Int) {
-        guard isTrial else { return }
-        isTrial = false
-        if count >= Self.crowd {
-            interval = Self.shortest
-        } else {
-            interval = min(2 * interval, Self.longest)
-            atOnce = interval
-        }
-    }
 }

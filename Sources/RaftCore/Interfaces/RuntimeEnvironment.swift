@@ -33,12 +33,6 @@ package protocol SerialQueue: Sendable {
     /// and from a job.
     func schedule(_ job: any Job)
 
-    /// Runs `job` once, after other work that is ready elsewhere, so that more work for it can gather.
-    ///
-    /// Differs from `schedule(_:)` only in a queue that would run the job on the calling thread. Default:
-    /// `schedule(_:)`.
-    func scheduleBehindOthers(_ job: any Job)
-
     /// Blocks the calling job of this queue for some time, if the queue has a thread of its own.
     /// - Returns: Whether it has waited. Default: false, at once.
     func pause(nanoseconds: UInt64) -> Bool
@@ -51,7 +45,6 @@ package protocol SerialQueue: Sendable {
 extension SerialQueue {
     package func stop() {}
     package func pause(nanoseconds: UInt64) -> Bool { false }
-    package func scheduleBehindOthers(_ job: any Job) { schedule(job) }
 }
 
 /// A queue that can also run a job at a given time.

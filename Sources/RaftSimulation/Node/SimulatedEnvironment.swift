@@ -60,13 +60,6 @@ final class SimulatedQueue: TimedQueue, @unchecked Sendable {
         }
     }
 
-    /// Schedules a job with a delay, as if a pool thread got to it a little later.
-    func scheduleBehindOthers(_ job: any Job) {
-        guard process.passesBoundary() else { return }
-        let world = process.cluster.world
-        world.insert(.job(process, job), at: world.now + process.random.next(in: 0...50_000))
-    }
-
     func schedule(_ job: any Job, at instant: Instant) {
         guard process.passesBoundary() else { return }
         let generation = process.timers.set(job)
