@@ -109,6 +109,29 @@ struct SnapshotFilesTests {
         #expect(storageError { try piece.withUnsafeBytes { try writer.append($0) } }?.code == .misuse)
     }
 
+    @Test(
+        "A body that bypasses the page cache is complete, wherever its pieces and blocks end",
+        arguments: [(1 << 20, 1 << 20), (3 << 20, 1 << 20), (3_500_001, 300_007), (3_500_001, 3_500_001)])
+    func direct(size: Int, piece: Int) throws {
+        let storage = try place.open()
+        defer { storage.close() }
+        // The length of the pattern is prime, so that no two blocks are equal.
+        var body = (0..<251).map { UInt8($0) }
+        while body.count < size { body += body }
+        body.removeLast(body.count - size)
+        let writer = try storage.bodies.create(for: .first)
+        for start in stride(from: 0, to: size, by: piece) {
+            try body[start...].prefix(piece).withUnsafeBytes { try writer.append($0) }
+        }
+        var snapshot = try StorageSamples.snapshot(at: 10)
+        snapshot.size = UInt64(size)
+        try writer.finish(as: snapshot)
+        let written = try TestDirectory.bytes(
+            of: place.data + "/" + SnapshotFile(.finished(snapshot.id), of: .first).name)
+        let isEqual = written.count == size && memcmp(written, body, size) == 0
+        #expect(isEqual)
+    }
+
     @Test("A part that is longer than its snapshot is truncated")
     func longPart() throws {
         let storage = try place.open()

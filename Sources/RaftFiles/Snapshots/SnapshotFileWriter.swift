@@ -5,7 +5,7 @@ import Synchronization
 
 /// Writes the body of a snapshot by appending to its file.
 final class SnapshotFileWriter: SnapshotWriter {
-    private struct State {
+    private struct State: ~Copyable {
         var size: UInt64
         /// The end of the bytes that the system was asked to write to disk, and of those that are there.
         var pushed: UInt64
@@ -14,6 +14,8 @@ final class SnapshotFileWriter: SnapshotWriter {
         var isOver = false
         /// Whether bytes that are on disk stay in the page cache.
         var staysCached = false
+        /// The writer of a snapshot that this node takes, unless that is read soon.
+        var direct: DirectAppender?
     }
 
     /// The number of bytes that go to disk together, and the number that may wait there. Small enough that the log's
@@ -31,7 +33,7 @@ final class SnapshotFileWriter: SnapshotWriter {
         self.descriptor = descriptor
         self.file = file
         self.directory = directory
-        state = Mutex(State(size: size, pushed: size, synced: size))
+        state = Mutex(State(size: size, pushed: size, synced: size, direct: file.id == nil ? DirectAppender() : nil))
     }
 
     var size: UInt64 { state.withLock { $0.size } }
@@ -39,14 +41,18 @@ final class SnapshotFileWriter: SnapshotWriter {
     func append(_ bytes: UnsafeRawBufferPointer) throws {
         try state.withLock { state in
             try checkThatItGoesOn(state)
-            try descriptor.write(bytes, at: state.size)
+            if state.direct == nil {
+                try descriptor.write(bytes, at: state.size)
+            } else {
+                try trusting(&state) { state throws(StorageError) in try state.direct?.append(bytes, to: descriptor) }
+            }
             state.size += UInt64(bytes.count)
             guard state.size - state.pushed >= Self.pushStep else { return }
             // Begins to write these bytes to disk, and does not wait.
             evict(state.pushed..<state.size)
             state.pushed = state.size
             guard state.size - state.synced >= Self.syncStep else { return }
-            try trusting(&state) { () throws(StorageError) in try descriptor.synchronizeData() }
+            try trusting(&state) { _ throws(StorageError) in try descriptor.synchronizeData() }
             // The next bytes then reuse these pages. Fresh memory costs more than the write, above all on a virtual
             // host, and a large body would displace more useful pages.
             if !state.staysCached { evict(state.synced..<state.size) }
@@ -54,7 +60,12 @@ final class SnapshotFileWriter: SnapshotWriter {
         }
     }
 
-    func expectReader() { state.withLock { $0.staysCached = true } }
+    func expectReader() {
+        state.withLock { state in
+            state.staysCached = true
+            if state.size == 0 { state.direct = nil }
+        }
+    }
 
     /// Starts to write the changed pages in `range` to disk, and removes the others from the page cache.
     private func evict(_ range: Range<UInt64>) {
@@ -68,7 +79,10 @@ final class SnapshotFileWriter: SnapshotWriter {
                 throw StorageError(
                     .misuse, "\(descriptor.path), with \(state.size) bytes, is not snapshot \(snapshot.id)")
             }
-            try trusting(&state) { () throws(StorageError) in try descriptor.synchronize() }
+            try trusting(&state) { state throws(StorageError) in
+                try state.direct?.flush(to: descriptor)
+                try descriptor.synchronize()
+            }
             let finished = directory.path(of: SnapshotFile(.finished(snapshot.id), of: file.group))
             let isAnew = try !directory.exists(finished)
             try directory.rename(descriptor.path, to: finished)
@@ -91,17 +105,17 @@ final class SnapshotFileWriter: SnapshotWriter {
         }
     }
 
-    private func checkThatItGoesOn(_ state: State) throws(StorageError) {
+    private func checkThatItGoesOn(_ state: borrowing State) throws(StorageError) {
         guard !state.isOver else { throw StorageError(.misuse, "\(descriptor.path) was already finished or discarded") }
     }
 
     /// Removes the file after a failed write or sync: its state on disk is unknown, and no later sync can tell (rule
     /// D2).
     private func trusting(
-        _ state: inout State, _ sync: () throws(StorageError) -> Void
+        _ state: inout State, _ sync: (inout State) throws(StorageError) -> Void
     ) throws(StorageError) {
         do {
-            try sync()
+            try sync(&state)
         } catch {
             abandon(&state)
             throw error
