@@ -24,4 +24,11 @@ struct MemoryTrimmingTests {
         MemoryTrimming.trim()
         #expect(residentPages() < before / 2)
     }
+
+    @Test("A busy node keeps its free memory, but not for ever")
+    func busy() {
+        #expect(MemoryTrimming.isDue(load: 0.01, age: .seconds(15)))
+        #expect(!MemoryTrimming.isDue(load: 0.5, age: .seconds(15)))
+        #expect(MemoryTrimming.isDue(load: 0.5, age: .seconds(3600)))
+    }
 }
