@@ -28,6 +28,10 @@ public struct AnyStateMachine: StateMachine, MachineWrapper {
         receive(try machine.apply(encoded: command))
     }
 
+    public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
+        machine.prefetch(encoded: commands)
+    }
+
     /// Answers an encoded query.
     /// - Throws: `CommandRefused` for a query that cannot be decoded; or the error of the state machine.
     public func answer(_ query: [UInt8]) throws -> [UInt8] { try answer(query, unlessSlow: false) ?? [] }

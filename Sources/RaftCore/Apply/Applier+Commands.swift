@@ -19,6 +19,7 @@ extension MachineApplier {
         guard !batch.isPlain || state.isWitness else {
             for position in 0..<batch.count {
                 try begin(.applying(batch.firstIndex + position))
+                prefetch(from: position, of: batch)
                 try applyEntry(position, of: batch, &waiters)
                 pulse.stepped()
             }
@@ -33,9 +34,17 @@ extension MachineApplier {
         }
         for position in 0..<batch.count {
             try begin(.applying(batch.firstIndex + position))
+            prefetch(from: position, of: batch)
             try applyExtended(position, of: batch, &waiters)
             pulse.stepped()
         }
+    }
+
+    /// Shows the state machine the next 32 commands, at every 32nd position. For a few commands that gains nothing.
+    @inline(__always)
+    private func prefetch(from position: Int, of batch: EntryBatch) {
+        guard position % 32 == 0, batch.count - position >= 4 else { return }
+        batch.withCommands(at: position..<min(position + 32, batch.count)) { machine.prefetch(encoded: $0) }
     }
 
     /// Records the work that the state machine begins.

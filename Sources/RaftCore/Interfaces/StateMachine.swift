@@ -210,6 +210,13 @@ public protocol StateMachine: Sendable {
     /// - Throws: ``UndecodableCommand``, or the error of ``apply(_:)``.
     mutating func apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws
 
+    /// Shows the state machine the commands that probably come next. Default: does nothing.
+    ///
+    /// Applying a command to a large state in memory is mostly waiting for that memory. Here a state machine can load
+    /// it for many commands at once. This is only a hint, and must have no effect on results: nodes get different
+    /// calls, and a command may not be valid, or may never be applied. `commands` is valid only until it returns.
+    func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>)
+
     /// Decodes a query, and appends the encoded answer to `answer`. Do not implement this function.
     ///
     /// The framework calls it for each query of a remote client.
@@ -227,6 +234,7 @@ extension StateMachine {
     public mutating func advance(to entry: EntryPosition) {}
     public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }
+    public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {}
     public var metrics: [StateMachineMetric] { [] }
 
     public mutating func beginNewCluster(at wallClock: Duration) {}

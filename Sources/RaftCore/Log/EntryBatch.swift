@@ -123,6 +123,21 @@ public struct EntryBatch: Sendable {
         }
     }
 
+    /// Calls `body` with the payloads of those entries at `positions` that are commands.
+    func withCommands(at positions: Range<Int>, _ body: (UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Void) {
+        withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: positions.count) { commands in
+            // The payloads point into the bytes, which stay valid within this closure.
+            withUnsafeBytes { _ in
+                var count = 0
+                for position in positions where kind(at: position) == .command {
+                    withPayload(at: position) { commands.initializeElement(at: count, to: $0) }
+                    count += 1
+                }
+                body(UnsafeBufferPointer(rebasing: commands[..<count]))
+            }
+        }
+    }
+
     @inlinable
     package func kind(at position: Int) -> EntryKind {
         EntryKind(rawValue: storage.bytes[Int(storage.offsets[Int(lower) + position]) + 1])

@@ -66,6 +66,32 @@ struct ApplierTests {
         #expect(reports.results.isEmpty)
     }
 
+    @Test("A state machine sees the commands of a batch shortly before it applies them, and no other entries")
+    func prefetch() {
+        struct Prefetching: StateMachine {
+            let shown: DriverBench.Outcomes<[UInt8]>
+            var isInline: Bool { true }
+            func apply(_ command: UInt8) -> Int { shown.values.count }
+            func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
+                shown.append(.success(Array(commands.joined())))
+            }
+            static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> UInt8 { bytes[0] }
+        }
+        let shown = DriverBench.Outcomes<[UInt8]>()
+        let applier = MachineApplier<Prefetching, Int>(
+            machine: Prefetching(shown: shown), applied: 0, serialQueue: environment.machine, isInline: true,
+            storage: CountingStorage(), group: .first, report: { _ in })
+        applier.submit(.beat)
+        applier.run()
+        var builder = EntryBatchBuilder(firstIndex: 1)
+        builder.append(.noOp, term: 1, payload: [])
+        for command in 1...40 as ClosedRange<UInt8> { builder.append(.command, term: 1, payload: [command]) }
+        var waiters = waiters(from: 2, count: 40)
+        _ = applier.apply(builder.finish(), &waiters)
+        #expect(shown.values == [Array(1...31), Array(32...40)])
+        #expect(outputs.values == Array(repeating: 1, count: 31) + Array(repeating: 2, count: 9))
+    }
+
     @Test("A waiter does not succeed with another entry at its index (W3)")
     func otherTerm() {
         var waiters = waiters(from: 1, term: 2, count: 1)
