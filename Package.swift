@@ -101,7 +101,10 @@ let sources: [Target] = [
     .target(name: "CRaftCrashRecorder", path: "Sources/RaftCrashRecorder/CRaftCrashRecorder"),
 
     // Plugins.
-    plugin("RaftKeyValue", ["RaftCore", "RaftMembership", "RaftClient", lifecycle, logging], in: "Plugins/KeyValue"),
+    plugin(
+        "RaftKeyValue", ["RaftCore", "RaftMembership", "RaftClient", "CPrefetch", lifecycle, logging],
+        in: "Plugins/KeyValue", exclude: ["CPrefetch"]),
+    .systemLibrary(name: "CPrefetch", path: "Plugins/KeyValue/CPrefetch"),
     plugin(
         "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
         in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),

@@ -40,6 +40,12 @@ extension KeyValueMachine: StateMachine {
         receive(try apply(decoded))
     }
 
+    /// Loads the rows that plain puts will replace, and the history that they may push out.
+    public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
+        state.keys.history.prefetch(from: state.keys.firstCounted, count: commands.count)
+        state.keys.tree.prefetch(count: commands.count, key: { PlainPut(commands[$0])?.key })
+    }
+
     /// Returns the version that an encoded command needs. A plain put is checked without a copy.
     public static func version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
         PlainPut(command) != nil ? 1 : version(of: try decodeCommand(command))

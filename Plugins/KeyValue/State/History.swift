@@ -42,6 +42,8 @@ struct History: Sendable {
     private var firstPage: Int
     /// The page that takes the next change.
     private var tail = Page(capacity: 0)
+    /// The last page that was dropped. It becomes the next tail, because `malloc` is slow for blocks of this size.
+    private var dropped: Page?
     /// The position of the oldest change. Positions begin at 1.
     private(set) var first: Int
     /// The position of the next change.
@@ -92,6 +94,13 @@ struct History: Sendable {
             version = change.replaced
         }
         return version
+    }
+
+    /// Starts to load the first bytes of `count` changes into the processor's cache.
+    func prefetch(from position: Int, count: Int) {
+        for position in position..<min(end, position + count) {
+            UnsafeRawBufferPointer(start: self[position].row.start, count: 64).prefetch()
+        }
     }
 
     /// Visits the rows of all changes, a page at a time.
@@ -156,7 +165,11 @@ struct History: Sendable {
         let size = tail.rows.byteCount
         // A page keeps its memory for long, so it gives back what it does not need.
         groups[groups.count - 1].append(tail.rows.spareBytes > size / 8 ? Page(copying: tail) : tail)
-        tail = Page(capacity: size + size / 16)
+        if isKnownUniquelyReferenced(&dropped), let page = dropped {
+            page.rows.removeAll()
+            if (size...size + size / 8).contains(page.rows.spareBytes) { return (tail, dropped) = (page, nil) }
+        }
+        (tail, dropped) = (Page(capacity: size + size / 16), nil)
     }
 
     /// Frees the large value that a change has replaced, if there is one.
@@ -179,7 +192,8 @@ struct History: Sendable {
         first += 1
         guard first % Self.pageCount == 0 else { return }
         let page = place(of: first - 1).page
-        guard page == Self.groupCount - 1 else { return groups[0][page] = nil }
+        dropped = groups[0][page].take()
+        guard page == Self.groupCount - 1 else { return }
         groups.removeFirst()
         firstPage += Self.groupCount
     }

@@ -65,6 +65,17 @@ struct PackedRows: ~Copyable {
         return (low, false)
     }
 
+    // MARK: Prefetching
+
+    /// Starts to load the places of the rows into the processor's cache.
+    func prefetchTable() { UnsafeRawBufferPointer(start: memory, count: 4 * (count + 1)).prefetch() }
+
+    /// Starts to load the first bytes of a row, which have a short key whole.
+    func prefetchKey(at index: Int) { UnsafeRawBufferPointer(start: self[index].start, count: 32).prefetch() }
+
+    /// Starts to load a row, without a large value.
+    func prefetchRow(at index: Int) { bytes(of: index..<index + 1).prefetch() }
+
     // MARK: Writing
 
     /// Inserts or replaces a row. `key` must not point into these rows.
@@ -99,6 +110,12 @@ struct PackedRows: ~Copyable {
         (largeValues + index).deinitialize(count: 1)
         (largeValues + index).moveInitialize(from: largeValues + index + 1, count: count - index)
         (largeValues + count).initialize(to: nil)
+    }
+
+    /// Removes all rows, and keeps the room for them.
+    mutating func removeAll() {
+        largeValues?.deinitialize(count: Self.maximumCount).deallocate()
+        (largeValues, count) = (nil, 0)
     }
 
     mutating func append(_ range: Range<Int>, of other: borrowing PackedRows) {

@@ -60,7 +60,15 @@ extension UnsafeRawBufferPointer {
     @inline(__always)
     func compare(to other: UnsafeRawBufferPointer) -> Int {
         guard let left = baseAddress, let right = other.baseAddress else { return count - other.count }
-        let order = memcmp(left, right, count < other.count ? count : other.count)
+        let common = count < other.count ? count : other.count
+        // Most keys differ in their first words, and a call of `memcmp` costs more than comparing those.
+        var offset = 0
+        while offset < 32, offset &+ 8 <= common {
+            let (a, b): (UInt64, UInt64) = (left.number(at: offset), right.number(at: offset))
+            if a != b { return a.byteSwapped < b.byteSwapped ? -1 : 1 }
+            offset &+= 8
+        }
+        let order = offset == common ? 0 : memcmp(left + offset, right + offset, common &- offset)
         return order != 0 ? Int(order) : count &- other.count
     }
 

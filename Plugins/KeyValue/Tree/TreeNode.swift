@@ -9,6 +9,9 @@ final class TreeNode: @unchecked Sendable {
     /// The minimum number of rows, except in the root.
     static var minimum: Int { capacity / 4 }
 
+    /// The size of a node without its rows and children, about.
+    static var objectBytes: Int { 72 }
+
     // Accesses to one node never overlap. So exclusivity needs no check at run time, which would cost much here.
 
     @exclusivity(unchecked) private(set) var rows: PackedRows

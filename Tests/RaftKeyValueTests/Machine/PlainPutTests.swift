@@ -64,4 +64,27 @@ struct PlainPutTests {
         try compare(writer.bytes, on: &store)
         #expect(store.machine.count == 0)
     }
+
+    @Test("Neither a prefetch nor the reuse of dropped history changes the state, or a copy of it (S7)")
+    func reuse() throws {
+        var store = try DrivenMachine(KeyValueLimits(historyBytes: 20_000))
+        var (reloaded, copies) = (store, [(DrivenMachine, [UInt8])]())
+        for number in 0..<1200 {
+            let value = [UInt8](repeating: UInt8(number % 256), count: number % 90 == 0 ? 300 : 20)
+            let put = KeyValueCommand.put(key: DrivenMachine.key(number % 7), value: value)
+            try put.encoded().withUnsafeBytes { bytes in
+                [bytes, UnsafeRawBufferPointer(rebasing: bytes.prefix(number % 12))].withUnsafeBufferPointer {
+                    store.machine.prefetch(encoded: $0)
+                }
+            }
+            try store.apply(put)
+            try reloaded.apply(put)
+            // A state that was just restored has no dropped page.
+            if number % 30 == 0 { try reloaded.reload() }
+            if number % 500 == 499 { copies.append((store, try store.snapshotBytes())) }
+        }
+        #expect(store.machine.compactedRevision > 640)
+        #expect(try store.snapshotBytes() == reloaded.snapshotBytes())
+        for (copy, bytes) in copies { #expect(try copy.snapshotBytes() == bytes) }
+    }
 }

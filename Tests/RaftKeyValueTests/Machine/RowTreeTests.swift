@@ -85,4 +85,40 @@ struct RowTreeTests {
         for key in present { tree.remove(key) }
         #expect(tree.count == 0)
     }
+
+    @Test("A prefetch reaches the row of each key, in trees of any height", arguments: [0, 1, 40, 1500])
+    func prefetch(size: Int) {
+        var (tree, random) = (RowTree(), SeededRandom(seed: 3))
+        let keys = (0..<size).map { DrivenMachine.key(2 * $0 + 1) }.shuffled(using: &random)
+        for key in keys { tree.set(key, to: 0) }
+        func rows(for keys: [[UInt8]]) -> [[UInt8]] {
+            var found: [[UInt8]] = []
+            let width = keys.first?.count ?? 0
+            Array(keys.joined()).withUnsafeBytes { all in
+                // Every second number has no key.
+                tree.prefetch(count: 2 * keys.count) { number in
+                    number % 2 == 1 ? nil : UnsafeRawBufferPointer(rebasing: all[(number / 2 * width)...].prefix(width))
+                } found: {
+                    found.append([UInt8]($0.key))
+                }
+            }
+            return found
+        }
+        #expect(rows(for: keys) == keys)
+        #expect(rows(for: [DrivenMachine.key(0)]).isEmpty)
+        #expect(rows(for: [DrivenMachine.key(2 * size)]) == (size == 0 ? [] : [DrivenMachine.key(2 * size - 1)]))
+    }
+
+    @Test("Keys are ordered by their first different byte, wherever that is")
+    func order() {
+        for length in 1...41 {
+            for place in 0..<length {
+                var (low, high) = ([UInt8](repeating: 255, count: length), [UInt8](repeating: 0, count: length))
+                high[..<place] = low[..<place]
+                (low[place], high[place]) = (127, 128)
+                #expect(low.withUnsafeBytes { $0.compare(to: high) < 0 && $0.compare(to: low) == 0 })
+                #expect(high.withUnsafeBytes { $0.compare(to: low) > 0 && $0.compare(to: high + [0]) < 0 })
+            }
+        }
+    }
 }
