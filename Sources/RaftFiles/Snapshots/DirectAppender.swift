@@ -3,7 +3,7 @@ import RaftCore
 
 /// Appends to a file in whole blocks that bypass the page cache (`O_DIRECT`).
 ///
-/// The kernel clears each new page of the cache, which costs several times as much as the rest of a write. A large file
+/// The kernel clears each new page of the cache, which costs more than the rest of a write. A large file
 /// would also displace more useful pages. The first block goes through the cache, so small files are not affected.
 ///
 /// `@unchecked Sendable`: it cannot be copied, owns its block, and changes it only in mutating functions.
