@@ -1,7 +1,7 @@
 #if SQLite
     public import Foundation
-    @_exported public import GRDB
-    @_exported public import RaftCore
+    @_documentation(visibility: internal) @_exported public import GRDB
+    @_documentation(visibility: internal) @_exported public import RaftCore
 
     /// A state machine whose state is an SQLite database, written with GRDB. A ``SQLiteStore`` runs it.
     ///

@@ -6,7 +6,7 @@ public import RaftMembership
 /// them. A new leader can therefore continue a transfer that another one began.
 ///
 /// Encoded little-endian: version (4 bytes, 1), CRC-32C of the rest (4), term and index of the last entry covered (8,
-/// 8), size of the body (8), CRC-32C of the body (4), kind (4: 1 if ``isInState``, else 0), term and index of the
+/// 8), size of the body (8), CRC-32C of the body (4), kind (4: 1 if `isInState`, else 0), term and index of the
 /// configuration (8, 8), the configuration as in an entry (4-byte length and `MembershipCodec`).
 public struct Snapshot: Hashable, Sendable {
     /// The last entry that the snapshot covers: lastIncludedIndex and lastIncludedTerm.
