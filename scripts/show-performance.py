@@ -126,9 +126,10 @@ def show_large():
     tails = [{key: line["details"][prefix + key] for key in line["details"] if prefix + key in line["details"]}
              for line in lines for prefix in ("", "small_") if prefix + "snapshots" in line["details"]]
     if tails:
-        table("Tails", ["keys", "writes/s", "latency in ms", "seconds", "snapshots of each node", "the last one in MB"], [
-            [f"{tail['keys']:,}", f"{tail['ops_s']:,.0f}", f"{number(tail['p50_ms'])} / {number(tail['p99_ms'])}",
-             f"{tail['duration_s']:,.0f}", f"{tail['snapshots']}", number(tail["snapshot_mb"])]
+        table("Tails", ["keys", "writes/s", "latency in ms: median / 99 % / 99.9 %", "steal time", "seconds",
+                        "snapshots of each node", "the last one in MB"], [
+            [f"{tail['keys']:,}", f"{tail['ops_s']:,.0f}", " / ".join(number(tail[f"p{rank}_ms"]) for rank in (50, 99, 999)),
+             f"{tail['steal'] * 100:.0f} %", f"{tail['duration_s']:,.0f}", f"{tail['snapshots']}", number(tail["snapshot_mb"])]
             for tail in sorted(tails, key=lambda tail: tail["keys"])])
         draw("timeline", lines, "--timeline")
         text.append("![The latency of writes over time, with the snapshots of each node marked](performance-timeline.svg)\n")

@@ -102,4 +102,13 @@ struct TailTests {
         #expect(result.snapshotRounds >= 2)
         #expect(result.measurement.timeline.reduce(0) { $0 + $1.latency.count } == result.measurement.latency.count)
     }
+
+    @Test("Steal time is a share of the time of all cores")
+    func steal() throws {
+        let before = try #require(HostTime(in: "cpu  10 0 10 70 0 0 0 10 5 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n"))
+        let after = try #require(HostTime(in: "cpu  60 0 20 80 5 0 0 35 40 0\n"))
+        #expect(after.stealShare(since: before) == 0.25)
+        #expect(before.stealShare(since: before) == 0)
+        #expect(HostTime(in: "cpu 1 2 3") == nil && HostTime() != nil)
+    }
 }

@@ -54,7 +54,7 @@ struct BenchResult: Sendable {
             "ops_s": measurement.operationsPerSecond, "cpu_s": usage.processorSeconds,
             "limit_ops_s": limit?.operationsPerSecond, "ratio": ratio,
             "cpu_us": measurement.processorMicroseconds, "disk_bytes": diskBytes,
-            "disk_bytes_s": diskBandwidth,
+            "disk_bytes_s": diskBandwidth, "steal": usage.steal,
         ]
         for (name, count) in counts { json.numbers.updateValue(count.map { Double($0) }, forKey: name) }
         for (name, time) in zip(["p50_us", "p99_us", "p999_us", "max_us"], latencies) { json.numbers[name] = time }
@@ -80,6 +80,9 @@ struct BenchResult: Sendable {
             "  each        \(measurement.processorMicroseconds.tenths) µs processor time"
                 + (diskBytes.map { ", \($0.grouped) bytes to the disk of each node for a write" } ?? ""),
         ]
+        if let steal = usage.steal, steal >= 0.01 {
+            lines.append("  steal       the hypervisor has stopped this host for \(steal.percent) of the time")
+        }
         if parameters.snapshots > 0 { lines.append("  snapshots   \(snapshotRounds) on each node") }
         if let diskBandwidth { lines.append("  disk        can store \((diskBandwidth / 1e6).grouped) MB/s") }
         if let limit {

@@ -7,6 +7,8 @@ struct Usage: Hashable, Sendable {
     var residentBytes: UInt64?
     /// The work of the disk for all processes, or nil if the system does not count it.
     var disk: DiskCounters?
+    /// The share of the time in which the hypervisor has stopped this host, or nil if it was not measured.
+    var steal: Double?
 
     /// Returns the resources that are used while `work` runs.
     ///
@@ -20,10 +22,12 @@ struct Usage: Hashable, Sendable {
     ) async throws -> Usage {
         func disk() -> DiskCounters? { directory.isUsed ? DiskCounters(under: directory.path) : DiskCounters() }
         let (processor, diskBefore) = (ProcessUsage.processorSeconds(withChildren: children), disk())
+        let host = HostTime()
         try await work()
         return Usage(
             processorSeconds: ProcessUsage.processorSeconds(withChildren: children) - processor,
-            residentBytes: ProcessUsage.residentBytes(of: process), disk: diskBefore.flatMap { disk()?.since($0) })
+            residentBytes: ProcessUsage.residentBytes(of: process), disk: diskBefore.flatMap { disk()?.since($0) },
+            steal: host.flatMap { HostTime()?.stealShare(since: $0) })
     }
 }
 

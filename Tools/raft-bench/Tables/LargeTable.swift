@@ -135,7 +135,8 @@ struct LargeTable: Sendable {
     private static func tailDetails(_ result: BenchResult) -> [(String, Double)] {
         let (parameters, measurement) = (result.parameters, result.measurement)
         return [("keys", Double(parameters.keys)), ("rate", parameters.rate ?? .nan)] + [result].details + [
-            ("duration_s", measurement.seconds), ("snapshots", Double(result.snapshotRounds)),
+            ("p999_ms", result.latencies[2] / 1000), ("duration_s", measurement.seconds),
+            ("snapshots", Double(result.snapshotRounds)),
             ("snapshot_mb", Double(measurement.snapshots.last?.bytes ?? 0) / 1e6),
         ]
     }

@@ -29,6 +29,7 @@ extension [BenchResult] {
             ("p99_ms", median(\.measurement.p99Milliseconds)),
             ("cpu_us", median(\.measurement.processorMicroseconds)), ("disk_bytes", median { $0.diskBytes ?? .nan }),
             ("leader_mb", median { Double($0.measurement.usage.residentBytes ?? 0) / 1e6 }),
+            ("steal", median { $0.measurement.usage.steal ?? 0 }),
             ("errors", Double(reduce(0) { $0 + $1.measurement.errors })),
         ]
     }
