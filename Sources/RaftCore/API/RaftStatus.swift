@@ -269,7 +269,7 @@ extension RaftStatus: CustomStringConvertible {
 
 extension Membership {
     /// A text such as `voters 1, 2, 3 (before: 1, 2), learners 4, machine version 2`.
-    var summary: String {
+    package var summary: String {
         func list(_ ids: [NodeID]) -> String { ids.map(\.description).joined(separator: ", ") }
         let learners = members.map(\.member.id).filter { !isVoter($0) }
         var text = "voters \(list(voters))"

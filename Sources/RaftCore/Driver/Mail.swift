@@ -26,6 +26,7 @@ enum Mail: Sendable {
     case logTime(@Sendable (Result<Duration, RaftError>) -> Void)
     case status(@Sendable (RaftStatus) -> Void)
     case metrics(@Sendable (RaftMetrics) -> Void)
+    case vitals(@Sendable (NodeVitals) -> Void)
     indirect case subscribe(Subscriber, id: UInt64)
     case unsubscribe(id: UInt64)
     case alarm

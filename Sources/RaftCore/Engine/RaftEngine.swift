@@ -208,6 +208,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .adopt(let adopt): receive(adopt, from: sender, to: addressee)
         case .outdatedIncarnation(let message): receive(message, from: sender, to: addressee)
         case .forwardedCommands(let message): receive(message, from: sender)
+        case .report: break
         }
     }
 

@@ -23,7 +23,7 @@ struct AddressRepair {
     var configured: [NodeID: [String]] = [:]
     /// The result of the last known attempt to connect to each member.
     private var attempts: [NodeID: Attempt] = [:]
-    private var connected: Set<NodeID> = []
+    private(set) var connected: Set<NodeID> = []
     /// Addresses at which members answer, and that are not recorded yet.
     private var found: [NodeID: String] = [:]
     /// The earliest time for a warning about each member that this node cannot connect to.

@@ -19,6 +19,7 @@ package final class NodeHost: @unchecked Sendable {
     @exclusivity(unchecked) private(set) var directory: PeerDirectory
     @exclusivity(unchecked) private(set) var addresses: AddressRepair
     @exclusivity(unchecked) private var greetings: Greetings
+    @exclusivity(unchecked) private var reportReceiver: (@Sendable (NodeID, [UInt8]) -> Void)?
 
     init(
         _ startup: NodeStartup, _ engine: RaftEngine, storage: any LogStorage, storageQueue: any SerialQueue,
@@ -57,7 +58,16 @@ package final class NodeHost: @unchecked Sendable {
         directory.heard(from: sender, at: now, isMember: engine.membership.slot(of: sender) != nil)
         // A node that only claims to be the member would use up the serials of the real one (rule N6).
         if case .forwardedCommands = envelope.message { return engine.hasReached(sender) }
-        return true
+        guard case .report(let bytes) = envelope.message else { return true }
+        pass(bytes, from: sender, engine.membership)
+        return false
+    }
+
+    /// Passes on a report, unless its sender was removed (rule N3). A sender that is unknown may be a new member.
+    private func pass(_ report: [UInt8], from sender: NodeID, _ membership: Membership) {
+        let wasRemoved =
+            membership.slot(of: sender) == nil && membership.highestIncarnations.contains { $0.id == sender }
+        if !wasRemoved { reportReceiver?(sender, report) }
     }
 
     /// Does the periodic work of storage, and shows a new term to peers that connect once it is durable.
@@ -86,6 +96,13 @@ package final class NodeHost: @unchecked Sendable {
         case .addressCheck: addresses.check(engine, at: now)
         case .found(let id, let address): return addresses.found(id, at: address, engine)
         case .addressesRecorded: return addresses.nextChange(engine)
+        case .reportReceiver(let receiver): reportReceiver = receiver
+        case .report(let bytes, let receivers):
+            for id in receivers where !engine.hasFailed {
+                let receiver = Member(id: id, incarnation: .unknown)
+                transport.send(
+                    Envelope(group: engine.group, from: engine.member, to: receiver, message: .report(bytes)))
+            }
         }
         return nil
     }

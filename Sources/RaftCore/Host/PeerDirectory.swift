@@ -34,6 +34,9 @@ struct PeerDirectory {
         }
     }
 
+    /// Returns the nanoseconds since the last message from a member, or since this node's start if there was none.
+    func silence(of id: NodeID, at now: Instant) -> UInt64 { now - (heard.first { $0.id == id }?.at ?? started) }
+
     /// Returns the leader with its client addresses; nil if none is known.
     func leaderHint(_ engine: RaftEngine) -> LeaderHint? {
         guard let leader = engine.leader else { return nil }
@@ -44,10 +47,7 @@ struct PeerDirectory {
     /// Returns a text that names the voters whose silence prevents an election; nil if enough may be running.
     func missingQuorum(_ engine: RaftEngine, at now: Instant) -> String? {
         let members = engine.membership.members
-        // If a member has never been heard from, its silence is counted from this node's start.
-        let silences = members.map(\.member.id).map { id in
-            id == engine.member.id ? 0 : now - (heard.first { $0.id == id }?.at ?? started)
-        }
+        let silences = members.map(\.member.id).map { $0 == engine.member.id ? 0 : silence(of: $0, at: now) }
         // Long enough for several elections. In each of them, a candidate contacts all voters.
         let silenceLimit = 4 * engine.options.electionTimeout.upperBound
         for half in [engine.quorum.incoming, engine.quorum.outgoing ?? []] {

@@ -17,4 +17,8 @@ enum PeerNews: Sendable {
     case found(NodeID, at: String)
     /// The change that records addresses has ended.
     case addressesRecorded
+    /// This function gets the reports of other nodes from now on.
+    case reportReceiver(@Sendable (NodeID, [UInt8]) -> Void)
+    /// A report is to be sent to these nodes.
+    case report([UInt8], to: [NodeID])
 }

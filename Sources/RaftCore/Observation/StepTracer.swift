@@ -134,6 +134,7 @@ extension Message {
         case .timeoutNow(let message): (message.last.index, 0)
         case .logDamaged(let message): (message.intact.index, 0)
         case .forwardedCommands(let message): (0, message.entries.count)
+        case .report(let bytes): (0, bytes.count)
         case .readIndex, .readIndexReply, .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation:
             (0, 0)
         }

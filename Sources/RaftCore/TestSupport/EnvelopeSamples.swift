@@ -64,6 +64,7 @@ package struct EnvelopeSamples: Sendable {
                 ReadIndexReply(term: 9, start: 3, number: number, asked: Instant(nanoseconds: 77), index: nil)),
             .forwardedCommands(
                 ForwardedCommands([[1], [2, 3]], from: MemberRun(member: from, start: 1), serial: number)),
+            .report([1, 2, UInt8(truncatingIfNeeded: number)]),
         ].map(envelope)
     }
 

@@ -57,6 +57,8 @@ package enum Message: Hashable, Sendable {
     case adopt(Adopt)
     case outdatedIncarnation(OutdatedIncarnation)
     case forwardedCommands(ForwardedCommands)
+    /// A member's report on its state for operators, or a request for one. It is not input for the engine.
+    case report([UInt8])
 
     /// The sender's term; nil for messages without one.
     package var term: Term? {
@@ -73,7 +75,8 @@ package enum Message: Hashable, Sendable {
         case .readIndex(let message): message.term
         case .readIndexReply(let message): message.term
         case .logDamaged(let message): message.term
-        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands: nil
+        case .removed, .formationQuery, .formationAnswer, .adopt, .outdatedIncarnation, .forwardedCommands, .report:
+            nil
         }
     }
 
@@ -106,6 +109,7 @@ package enum Message: Hashable, Sendable {
         case .adopt: "Adopt"
         case .outdatedIncarnation: "OutdatedIncarnation"
         case .forwardedCommands: "ForwardedCommands"
+        case .report: "Report"
         }
     }
 }

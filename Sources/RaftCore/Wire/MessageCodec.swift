@@ -7,8 +7,10 @@ package enum MessageCodec {
     /// The size of the largest message in bytes, the same for all members: the largest command or request that any
     /// configuration allows, and room for the other fields (rule N5).
     package static let maximumMessageBytes = (1 << 28) + (64 << 10)
-    /// Bytes of the largest envelope without its entries, and without the snapshot that an InstallSnapshot carries.
+    /// Bytes of the largest envelope without the entries, the snapshot or the report that it carries.
     package static let maximumHeadBytes = 160
+    /// The size of the largest report in bytes.
+    package static let maximumReportBytes = 64 << 10
     /// The flag in a message's kind that says that a trace context follows.
     private static let traced: UInt8 = 0x80
 
@@ -18,8 +20,11 @@ package enum MessageCodec {
     }
 
     private static func maximumHeadSize(of envelope: Envelope) -> Int {
-        guard case .installSnapshot(let message) = envelope.message else { return maximumHeadBytes }
-        return maximumHeadBytes + message.snapshot.encoded().count + message.bytes.count
+        switch envelope.message {
+        case .installSnapshot(let message): maximumHeadBytes + message.snapshot.encoded().count + message.bytes.count
+        case .report(let bytes): maximumHeadBytes + bytes.count
+        default: maximumHeadBytes
+        }
     }
 
     /// Returns the encoded envelope without its entries, and the entries, whose bytes follow it.
@@ -184,6 +189,9 @@ package enum MessageCodec {
             begin(18)
             writer.write(message.after)
             writer.write(UInt32(message.entries.count))
+        case .report(let bytes):
+            begin(19)
+            writer.writeBlock(bytes)
         }
     }
 
@@ -365,6 +373,8 @@ package enum MessageCodec {
                 if error.code == .tooNew { throw FutureMessage(term: .zero, reason: "\(error)") }
                 throw WireError.badEntry(error)
             }
+        case 19:
+            return .report(try reader.readBlock(limit: maximumReportBytes))
         default:
             throw WireError.unknownKind(kind)
         }

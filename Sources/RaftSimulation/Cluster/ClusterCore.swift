@@ -270,6 +270,7 @@ extension Message {
         case .adopt: .adopt
         case .outdatedIncarnation: .outdatedIncarnation
         case .forwardedCommands: .forwardedCommands
+        case .report: preconditionFailure("simulated nodes send no reports")
         }
     }
 }

@@ -54,6 +54,7 @@ struct GoldenBytesTests {
         "06" + "0300000000000000" + "06000000" + "0900000000000000" + "05" + "0500000000000000" + "0400000000000000"
             + "4400000000000000" + "07" + "05" + "02010000",
         "12" + "0800000000000000" + "01000000" + forwarded,
+        "13" + "02000000" + "aabb",
     ]
 
     @Test("Each kind of message has the documented bytes", arguments: bodies.indices)

@@ -54,6 +54,7 @@ enum Samples {
                 term: 3, stream: 6, round: 9, hasMatch: true, accepted: 5, matched: 4, promise: 0x44, isHalted: true,
                 fitness: Fitness(writeMicroseconds: 0x0102, priority: 7, isStopping: true, isDelayed: true))),
         .forwardedCommands(forwarded),
+        .report([0xAA, 0xBB]),
     ]
 
     static let forwarded: ForwardedCommands = {

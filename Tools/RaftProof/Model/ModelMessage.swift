@@ -93,6 +93,7 @@ extension ModelMessage {
             preconditionFailure("a model begins with a cluster that was formed")
         case .readIndex, .readIndexReply: preconditionFailure("in a model only leaders receive reads")
         case .forwardedCommands: preconditionFailure("in a model only leaders receive proposals")
+        case .report: preconditionFailure("the engine sends no reports")
         }
         return hasher.value
     }

@@ -1,0 +1,51 @@
+package import RaftMembership
+
+/// The facts from which a node's readiness and its report to other members are made. All are of one moment.
+package struct NodeVitals: Sendable {
+    /// The metrics, without those of the state machine.
+    package let metrics: RaftMetrics
+    /// Whether an entry of the present term is committed. Before that, a leader's commit index may be too low (§8).
+    package let hasCommittedInTerm: Bool
+    /// The commit index in the leader's last request; zero if there was none for some time.
+    package let leaderCommit: LogIndex
+    /// The leader's snapshot that this node receives or installs.
+    package let snapshot: RaftStatus.Transfer?
+    /// The nodes to which there is a connection.
+    package let connected: Set<NodeID>
+    /// The time since the last message from each other member.
+    package let silences: [(id: NodeID, time: Duration)]
+
+    init(_ metrics: RaftMetrics, _ engine: RaftEngine, on host: NodeHost, at now: Instant) {
+        self.metrics = metrics
+        hasCommittedInTerm = engine.log.terms.term(at: engine.commitIndex) == engine.term
+        leaderCommit = engine.times.leaderCommit
+        let installing = engine.snapshots.installing?.snapshot
+        snapshot = (installing ?? engine.snapshots.receiving?.snapshot).map {
+            let written = installing?.size ?? engine.snapshots.receiving?.written ?? 0
+            return RaftStatus.Transfer(index: $0.last.index, bytes: $0.size, acknowledgedBytes: written)
+        }
+        connected = host.addresses.connected
+        silences = engine.membership.members.map(\.member.id).filter { $0 != host.node }.map {
+            ($0, .nanoseconds(host.directory.silence(of: $0, at: now)))
+        }
+    }
+}
+
+// Members tell each other how they are. The core only carries these reports, and never acts on them.
+extension Raft {
+    /// The path of the storage's data directory; nil if it has none.
+    package var dataDirectory: String? { host.storage.log.place?.path }
+
+    /// Calls back on the driver's queue; never if the node was shut down.
+    package func vitals(completion: @escaping @Sendable (NodeVitals) -> Void) { host.mailbox.post(.vitals(completion)) }
+
+    /// Sends a report to other nodes. It may be lost, and is dropped if it is too large.
+    package func send(report: [UInt8], to nodes: [NodeID]) {
+        if report.count <= MessageCodec.maximumReportBytes { host.mailbox.post(.peer(.report(report, to: nodes))) }
+    }
+
+    /// Sets the function that gets the reports of other nodes, on the driver's queue.
+    package func receiveReports(_ receiver: @escaping @Sendable (NodeID, [UInt8]) -> Void) {
+        host.mailbox.post(.peer(.reportReceiver(receiver)))
+    }
+}
