@@ -99,7 +99,7 @@ import RaftCore
         ) throws -> [any ChannelHandler] {
             let verification = Verification(authorities, ofServer: listener == nil)
             let tls = try verification.makeHandler(
-                listener.map { try server.context(offering: $0.applicationProtocols) } ?? client)
+                listener.map { try server.context(for: $0) } ?? client)
             let expiry = expiries.min { $0.time < $1.time } ?? Expiry(time: 0, authority: nil)
             let gate = TLSGate(
                 tls, certificates, verification: verification, expiry: expiry, replacements: replacements,
@@ -188,28 +188,37 @@ import RaftCore
         }
     }
 
-    /// The contexts of a server, which differ only in the protocols that they offer with ALPN.
+    /// The contexts of a server. They differ in the protocols that they offer with ALPN, and in whether they demand a
+    /// certificate.
     private final class ServerContexts: Sendable {
-        /// The context that offers no protocol.
+        private struct Variant: Hashable {
+            let protocols: [String]
+            let allowsAnonymous: Bool
+        }
+
+        /// The context that offers no protocol, and demands a certificate.
         let plain: NIOSSLContext
         private let configuration: TLSConfiguration
-        /// The other contexts: at most one for each gateway.
-        private let others = Mutex<[[String]: NIOSSLContext]>([:])
+        /// The other contexts: at most one for each gateway, and one for metrics.
+        private let others = Mutex<[Variant: NIOSSLContext]>([:])
 
         init(_ configuration: TLSConfiguration) throws {
             self.configuration = configuration
             plain = try NIOSSLContext(configuration: configuration)
         }
 
-        /// Returns the context for a list of protocols. Reads no files, so it may be called on an event loop.
-        func context(offering protocols: [String]) throws -> NIOSSLContext {
-            guard !protocols.isEmpty else { return plain }
+        /// Returns the context for a listener. Reads no files, so it may be called on an event loop.
+        func context(for listener: TLSListener) throws -> NIOSSLContext {
+            let variant = Variant(protocols: listener.applicationProtocols, allowsAnonymous: listener.allowsAnonymous)
+            guard !variant.protocols.isEmpty || variant.allowsAnonymous else { return plain }
             return try others.withLock { others in
-                if let context = others[protocols] { return context }
+                if let context = others[variant] { return context }
                 var configuration = configuration
-                configuration.applicationProtocols = protocols
+                configuration.applicationProtocols = variant.protocols
+                // A certificate that is presented is still verified.
+                if variant.allowsAnonymous { configuration.certificateVerification = .optionalVerification }
                 let context = try NIOSSLContext(configuration: configuration)
-                others[protocols] = context
+                others[variant] = context
                 return context
             }
         }

@@ -69,7 +69,10 @@
                 return context.fireUserInboundEventTriggered(event)
             }
             guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
-                return fail(context, "has no certificate")
+                guard let listener, listener.allowsAnonymous else { return fail(context, "has no certificate") }
+                phase = .open
+                timer?.cancel()
+                return listener.handshakes.remove(self)
             }
             // Before the list is read, so that no change of it is missed.
             certificates.add(context.channel, of: self)

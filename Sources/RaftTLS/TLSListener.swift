@@ -7,6 +7,8 @@ package struct TLSListener: Sendable {
     let timeout: Duration
     /// The protocols that the listener offers with ALPN, the preferred one first.
     let applicationProtocols: [String]
+    /// Whether a process without a certificate may connect. Its channel gets no `CertificateEvent.verified`.
+    let allowsAnonymous: Bool
     /// Returns why the owner of a certificate may not connect, or nil.
     let admit: @Sendable (CertifiedIdentity) -> String?
     /// Takes the reason why a connection was refused.
@@ -19,17 +21,19 @@ package struct TLSListener: Sendable {
     ///     is closed.
     ///   - timeout: The time for the handshake of a connection.
     ///   - applicationProtocols: The names for ALPN, each of 1 to 255 bytes.
+    ///   - allowsAnonymous: Whether a process without a certificate may connect.
     ///   - admit: Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil.
     ///     The certificate is valid, and of the same cluster.
     ///   - refused: Takes one line that names the other end, its certificate, and what would be right.
     package init(
         _ certificates: Certificates, eventLoop: any EventLoop, maximumHandshakes: Int = 256,
-        timeout: Duration = .seconds(5), applicationProtocols: [String] = [],
+        timeout: Duration = .seconds(5), applicationProtocols: [String] = [], allowsAnonymous: Bool = false,
         admit: @escaping @Sendable (CertifiedIdentity) -> String?, refused: @escaping @Sendable (String) -> Void
     ) {
         self.certificates = certificates
         self.timeout = timeout
         self.applicationProtocols = applicationProtocols
+        self.allowsAnonymous = allowsAnonymous
         self.admit = admit
         self.refused = refused
         waiting = .makeBoxSendingValue(HandshakeQueue(limit: maximumHandshakes), eventLoop: eventLoop)

@@ -17,6 +17,8 @@ package enum SocketListener {
         package var allowsLoopback = false
         /// The protocols that TLS offers with ALPN, each of 1 to 255 bytes. The channel gets `NegotiatedProtocol`.
         package var applicationProtocols: [String] = []
+        /// Whether TLS accepts a process without a certificate. Its channel gets no `CertificateEvent.verified`.
+        package var allowsAnonymous = false
         /// Whether connections wait in the kernel until `ListenerSet.resume()`.
         package var isPaused = false
         /// Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil. The
@@ -66,7 +68,8 @@ package enum SocketListener {
         let tls = certificates.map {
             TLSListener(
                 $0, eventLoop: eventLoop, maximumHandshakes: min(256, max(1, options.maximumConnections / 4)),
-                applicationProtocols: options.applicationProtocols, admit: options.admit, refused: refused)
+                applicationProtocols: options.applicationProtocols, allowsAnonymous: options.allowsAnonymous,
+                admit: options.admit, refused: refused)
         }
         let (descriptor, file) = try open(address, options)
         // Not left to NIO, which on an error does not give the descriptor back. An inherited socket is listened on
