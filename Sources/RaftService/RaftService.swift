@@ -92,6 +92,20 @@ public final class RaftService<Machine: StateMachine>: Service {
         }
     }
 
+    // MARK: Probes
+
+    /// Whether clients should be sent to this node, and why: the answer of `raftd` to `GET /readyz`.
+    ///
+    /// The node is ready if it is a member, knows a leader, has caught up, and can store and apply commands. Reading
+    /// this property never waits. The answer is at most about a second old.
+    public var readiness: RaftProbe { metrics.health.readiness }
+
+    /// Whether the node works at all, and why: the answer of `raftd` to `GET /livez`.
+    ///
+    /// It fails only if the node's event loop has hung for 30 seconds, so that a restart is all that can help. A lost
+    /// quorum, a full disk or a long restore do not make it fail. Reading this property never waits.
+    public var liveness: RaftProbe { metrics.health.liveness }
+
     // MARK: Running
 
     /// Runs until a graceful shutdown, or until the task is cancelled. The node is shut down when this function ends.
@@ -135,6 +149,7 @@ public final class RaftService<Machine: StateMachine>: Service {
 
     private func stop(_ end: End, _ willStop: ((any Error)?) -> Void) async throws {
         willStop(end.failure)
+        metrics.health.announceShutdown()
         if end.canHandOver { await handOver() }
         await shutdown()
         if let failure = end.failure { throw failure }
@@ -144,6 +159,7 @@ public final class RaftService<Machine: StateMachine>: Service {
     /// no effect.
     package func shutdown() async {
         await clients.shutdown()
+        metrics.health.stop()
         await raft.shutdown()
     }
 

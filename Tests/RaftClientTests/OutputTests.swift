@@ -7,14 +7,8 @@ import Testing
 
 @Suite("raftctl prints results in a fixed format")
 struct OutputTests {
-    /// Returns a report in which one node answers and another cannot be reached.
-    private static func report() throws -> StatusReport {
-        StatusReport(rows: [
-            StatusReport.Row(address: try RaftAddress("unix:a"), result: .success(Samples.status)),
-            StatusReport.Row(
-                address: try RaftAddress("unix:b"),
-                result: .failure(RaftError(.unreachable, "unix:b cannot be reached"))),
-        ])
+    private static func diagnosis(of status: RaftStatus) -> Diagnosis {
+        Diagnosis(ClusterView(own: MemberReport(status, state: .stopped), others: []))
     }
 
     @Test("JSON output escapes all characters that require it")
@@ -53,17 +47,17 @@ struct OutputTests {
 
     @Test("The second table shows waiting requests, and recent times with suitable units")
     func loadTable() throws {
-        let report = try Self.report()
-        #expect(
-            report.loadTable == """
+        let diagnosis = Self.diagnosis(of: Samples.status)
+        let table = """
 
-                NODE  PURGED  PENDING  INBOX  READS  WRITES  MACHINE  WRITE  COMMIT  APPLY  READ  ROUNDTRIP
-                1     4       6        1      2      3       4        9us    11us    -      8us   2:250us
+            NODE  LAST  SNAPSHOT  PURGED  PENDING  INBOX  READS  WRITES  MACHINE  WRITE  COMMIT  APPLY  READ  ROUNDTRIP
+            1     12    5         4       6        1      2      3       4        9us    11us    -      8us   2:250us
 
-                """)
+            """
+        #expect(diagnosis.text(isVerbose: true) == diagnosis.text(isVerbose: false) + table)
         let times: [UInt64?] = [nil, 99, 100, 8_190, 999_999, 1_000_000, 1_460_000, 2_500_000_000, .max]
         #expect(
-            times.map { StatusReport.time($0.map { Duration.nanoseconds($0) }) } == [
+            times.map { Diagnosis.time($0.map { Duration.nanoseconds($0) }) } == [
                 "-", "0us", "0.1us", "8.1us", "999.9us", "1ms", "1.4ms", "2.5s", "18446744073.7s",
             ])
     }
@@ -93,20 +87,15 @@ struct OutputTests {
         }
     }
 
-    @Test("The table shows the lag of each peer, and nodes that could not be reached")
-    func table() throws {
-        let report = try Self.report()
-        #expect(
-            report.table == """
-                NODE  ROLE         TERM  LEADER  COMMIT  APPLIED  LAST  SNAPSHOT  VERSION  LAG         ENDPOINT
-                1     leader       3     1       10      9        12    5         2        2:4(probe)  unix:a
-                -     unreachable  -     -       -       -        -     -         -        -           unix:b
-                node 1 accepts no writes, because its disk is full: free some space
-                the state machine of node 1 has halted before entry 10: y
-                node 1 has stopped: x
-                unix:b cannot be reached
-
-                """)
+    @Test("The JSON object has the diagnosis as one more member")
+    func health() throws {
+        let diagnosis = Diagnosis(try SampleCluster(voters: [1]).with(1) { $0?.stateDiffers = true }.view())
+        var json = JSON.status(diagnosis)
+        let health = try JSON.text(try #require(json.members.removeValue(forKey: "health") as? JSON))
+        #expect(try JSON.text(json) == JSON.text(JSON.status(diagnosis.view.own.status)))
+        #expect(health.hasPrefix(#"{"canLose":0,"headline":"cluster demo is degraded: "#))
+        #expect(health.contains(#""level":"degraded","members":[{"freeBytes":null,"id":1,"lag":0,"role":"leader","#))
+        #expect(health.contains(#""command":"raftctl verify","kind":"stateDiffers","#))
     }
 
     @Test("Addresses and messages from other nodes can neither move the cursor nor add a line")
@@ -119,8 +108,8 @@ struct OutputTests {
         status.failure = "x\ny"
         let list = MemberListCommand.table(status)
         #expect(list.split(separator: "\n").count == 4 && list.contains(#"unix:/a\n2  leader\u{1b}[2J"#))
-        let row = StatusReport.Row(address: try RaftAddress("unix:a"), result: .success(status))
-        #expect(StatusReport(rows: [row]).table.hasSuffix(#"node 1 has stopped: x\ny"# + "\n"))
+        let text = Self.diagnosis(of: status).text(isVerbose: true)
+        #expect(text.contains(#"node 1 has stopped: x\ny"# + "\n") && !text.contains("\u{1B}"))
     }
 
     @Test("A line of a list stays one line")

@@ -25,13 +25,11 @@ struct UnreachableMembersTests {
 
     @Test("raftctl names the wrong address and the command that corrects it, and the outdated members (C10)")
     func text() throws {
-        let report = StatusReport(rows: [.init(address: try RaftAddress("unix:a"), result: .success(status))])
+        let text = Diagnosis(ClusterView(own: MemberReport(status, state: .ready), others: [])).text(isVerbose: false)
+        #expect(text.contains("node 1 cannot reach node 2 at its recorded address, unix:2, tcp:a:1\n"))
+        #expect(text.contains("    raftctl member address 2=ADDRESS\n"))
         #expect(
-            report.table.contains(
-                "node 1 cannot reach node 2 at its recorded address, unix:2, tcp:a:1: "
-                    + "correct it with raftctl member address 2=ADDRESS\n"))
-        #expect(
-            report.table.contains(
+            text.contains(
                 "the cluster uses version 2 of the state machine until these nodes are upgraded and connected: 1, 2\n"))
         let json = try JSON.text(JSON.status(status))
         #expect(json.contains(#""unreachableMembers":[2]"#) && json.contains(#""outdatedMembers":[1,2]"#))

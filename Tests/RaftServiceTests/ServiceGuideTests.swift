@@ -26,6 +26,11 @@ private func makeReports(_ raft: Raft<Tally>) -> any Service {
     return reports
 }
 
+private func answerProbe(of service: RaftService<Tally>) -> (status: Int, body: String) {
+    let probe = service.readiness
+    return (status: probe.isPassing ? 200 : 503, body: probe.reason)
+}
+
 private func recover(_ id: NodeID, identity: String?) throws {
     let recovery = RaftRecovery(Tally(), as: id, storage: .lmdb(at: "data"))
     try recovery.recover(confirming: identity)
@@ -43,7 +48,7 @@ struct ServiceGuideTests {
     func examples() throws {
         let source = try Article("Tests/RaftServiceTests/ServiceGuideTests.swift")
         let examples = try Article("Sources/RaftService/Documentation.docc/RunningANode.md").examples
-        #expect(examples.count == 4)
+        #expect(examples.count == 5)
         for example in examples { #expect(source.holds(example), "not compiled as it stands:\n\(example)") }
     }
 }

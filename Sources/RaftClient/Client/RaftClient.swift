@@ -137,6 +137,11 @@ public final class RaftClient: Sendable {
     /// Returns the status of one node: the first endpoint that answers.
     public func status() async throws(RaftError) -> RaftStatus { try await perform(.status) { $0.status } }
 
+    /// Returns the whole cluster as the first endpoint that answers sees it.
+    package func clusterView() async throws(RaftError) -> ClusterView {
+        try await perform(ClientRequest(.cluster)) { $0.bytes.flatMap { try? ClusterView(decoding: $0) } }
+    }
+
     /// Returns the metrics of the first endpoint that answers, in Prometheus' text format, version 0.0.4.
     public func metrics() async throws(RaftError) -> String {
         try await perform(.metrics) { $0.bytes.map { String(decoding: $0, as: UTF8.self) } }

@@ -123,6 +123,7 @@ package struct ClientFrameDecoder {
             request = .status
         case ClientProtocol.Kind.members:
             request = .members
+        case ClientProtocol.Kind.cluster: request = .cluster
         case ClientProtocol.Kind.bootstrap:
             request = .bootstrap(try founders(&reader))
         case ClientProtocol.Kind.change:

@@ -26,6 +26,7 @@ package enum ClientFrameEncoder {
             case .query(let query, _): (ClientProtocol.Kind.query, query)
             case .status: (ClientProtocol.Kind.status, [])
             case .members: (ClientProtocol.Kind.members, [])
+            case .cluster: (ClientProtocol.Kind.cluster, [])
             case .bootstrap(let founders): (ClientProtocol.Kind.bootstrap, encode(founders))
             case .change(let changes, let expected):
                 (ClientProtocol.Kind.change, MembershipChangeCodec.encode(changes, expected))
@@ -67,7 +68,7 @@ package enum ClientFrameEncoder {
             case .recording(let first): writer.write(first)
             case .translate(_, let translation): writer.write(translation.rawValue)
             case .propose, .status, .members, .bootstrap, .change, .backupChunk, .openSession, .closeSession,
-                .traceLevel, .verify, .digest, .unsupported:
+                .traceLevel, .verify, .digest, .cluster, .unsupported:
                 break
             }
         }

@@ -47,6 +47,7 @@ package enum ClientProtocol {
         package static let backup: UInt8 = 0x20
         package static let backupChunk: UInt8 = 0x21
         package static let metrics: UInt8 = 0x24
+        package static let cluster: UInt8 = 0x25
         package static let verify: UInt8 = 0x28
         package static let digest: UInt8 = 0x29
         package static let openSession: UInt8 = 0x30

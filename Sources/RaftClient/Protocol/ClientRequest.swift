@@ -9,6 +9,8 @@ package struct ClientRequest: Hashable, Sendable {
         case query([UInt8], ReadConsistency)
         case status
         case members
+        /// Asks for the node's `ClusterView`. The response is bytes.
+        case cluster
         case bootstrap([Founder])
         case change([MembershipChange], expected: LogID?)
         case transfer(to: NodeID?)
@@ -166,6 +168,7 @@ package struct ClientRequest: Hashable, Sendable {
     var isRepeatable: Bool {
         switch kind {
         case .query, .status, .members, .metrics, .traceLevel, .recording, .translate, .logTime, .openStream: true
+        case .cluster: true
         // Another entry only costs another digest.
         case .verify, .digest: true
         // Only one connection has the stream.
@@ -184,7 +187,7 @@ package struct ClientRequest: Hashable, Sendable {
         switch kind {
         case .query, .status, .members, .metrics, .traceLevel, .recording, .translate: false
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: false
-        case .verify, .digest: false
+        case .verify, .digest, .cluster: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
         case .proposeInSession: true
@@ -207,7 +210,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openSession, .proposeInSession, .closeSession: true
         case .query(_, let consistency), .backup(let consistency): consistency.wantsLeader
         case .status, .members, .metrics, .bootstrap, .traceLevel, .recording, .translate, .unsupported: false
-        case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .digest: false
+        case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream, .digest, .cluster: false
         }
     }
 
@@ -221,7 +224,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .status, .members, .metrics, .transfer, .snapshot, .backup, .recording, .unsupported: return head
         case .traceLevel(_, let module): return head + 8 + module.utf8.count
-        case .backupChunk, .verify, .digest: return head + 40
+        case .backupChunk, .verify, .digest, .cluster: return head + 40
         case .change(let changes, _): return head + 256 * changes.count
         case .bootstrap(let founders):
             return head + founders.reduce(0) { $0 + 9 + $1.addresses.reduce(0) { $0 + 2 + $1.utf8.count } }

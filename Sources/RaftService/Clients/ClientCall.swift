@@ -37,7 +37,7 @@ final class ClientCall: @unchecked Sendable {
         places =
             switch request.kind {
             // A report costs the node about a hundred times more than a request for it costs the client.
-            case .status, .members, .metrics, .digest: max(1, connection.hub.limits.maximumInFlight / 16)
+            case .status, .members, .metrics, .digest, .cluster: max(1, connection.hub.limits.maximumInFlight / 16)
             // It may wait for ever, and must not keep other requests out. Each stream has at most one.
             case .nextStreamPart: 0
             default: 1 + bytes >> 12

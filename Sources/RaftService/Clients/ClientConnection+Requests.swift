@@ -78,6 +78,13 @@ extension ClientConnection {
             call.answer(.bytes([]))
         case .status: hub.service.status { call.answer(.status($0)) }
         case .members: hub.service.status { call.answer(.members($0.membership)) }
+        case .cluster:
+            hub.service.clusterView { view in
+                guard let view else {
+                    return call.answer(RaftError(.stopped, "this node has stopped: ask another node"))
+                }
+                call.answerIfRoom(view.encode())
+            }
         case .bootstrap(let founders):
             var members: [NodeID: [String]] = [:]
             for founder in founders where members.updateValue(founder.addresses, forKey: founder.id) != nil {
@@ -139,7 +146,7 @@ extension ClientRequest.Kind {
     fileprivate var role: ClientRole {
         switch self {
         // All nodes refuse unsupported requests.
-        case .query, .status, .members, .metrics, .translate, .unsupported: .read
+        case .query, .status, .members, .cluster, .metrics, .translate, .unsupported: .read
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .closeSession: .write
         case .bootstrap, .change, .transfer, .snapshot, .backup, .backupChunk, .traceLevel, .recording: .operate

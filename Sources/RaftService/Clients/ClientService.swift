@@ -54,6 +54,10 @@ package protocol ClientService: Sendable {
 
     func status(completion: @escaping @Sendable (RaftStatus) -> Void)
 
+    /// Asks all members for their reports.
+    /// - Parameter completion: Receives nil if the node has stopped.
+    func clusterView(completion: @escaping @Sendable (ClusterView?) -> Void)
+
     /// Collects the node's metrics.
     /// - Parameter completion: Receives the metrics in the text format of Prometheus.
     func metrics(completion: @escaping @Sendable ([UInt8]) -> Void)

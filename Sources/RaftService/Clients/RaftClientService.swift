@@ -113,6 +113,8 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         reports.status.get(completion)
     }
 
+    func clusterView(completion: @escaping @Sendable (ClusterView?) -> Void) { reports.health.survey(completion) }
+
     func metrics(completion: @escaping @Sendable ([UInt8]) -> Void) {
         reports.texts.get(completion)
     }

@@ -14,7 +14,7 @@ package final class ClientTally: Sendable {
         "propose", "query", "status", "members", "bootstrap", "change", "transfer", "snapshot", "backup",
         "backup_chunk", "session_open", "session_propose", "session_close", "metrics",
         "trace_level", "recording", "unsupported", "translate", "log_time", "stream_open", "stream_next",
-        "stream_progress", "stream_close", "verify", "digest",
+        "stream_progress", "stream_close", "verify", "digest", "cluster",
     ]
     private static let outcomes = ["done", "rejected", "unknown", "refused"]
 
@@ -90,6 +90,7 @@ package final class ClientTally: Sendable {
         case .closeStream: 22
         case .verify: 23
         case .digest: 24
+        case .cluster: 25
         }
     }
 

@@ -14,6 +14,7 @@ package final class NodeMetrics: Sendable {
     let texts: SharedReport<MetricReport, [UInt8]>
     /// The node's status for clients.
     let status: SharedReport<RaftStatus, RaftStatus>
+    package let health: HealthMonitor
 
     init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
@@ -37,6 +38,7 @@ package final class NodeMetrics: Sendable {
         texts = SharedReport(
             on: worker, ask: { reports.get($0) }, make: { Array(PrometheusText.render($0).utf8) })
         status = SharedReport(on: worker, ask: { raft.status(completion: $0) }, make: { $0 })
+        health = HealthMonitor(raft)
     }
 
     package func report() async -> MetricReport {

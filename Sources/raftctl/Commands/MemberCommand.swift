@@ -58,9 +58,12 @@ struct MemberListCommand: AsyncParsableCommand {
             ])
         }
         guard !status.membership.isEmpty else { return table.text }
+        let version = Diagnosis.Problem.version(status).map {
+            $0.message + (status.availableVersion == nil ? "" : ": run \($0.command) to use it")
+        }
         return table.text
             + "membership \(status.membershipID)\(status.isMembershipCommitted ? "" : ", not committed yet")\n"
-            + (StatusReport.outdatedMembers(status) ?? "state machine version \(status.membership.machineVersion)")
+            + (version ?? "state machine version \(status.membership.machineVersion)")
             + "\n"
     }
 }

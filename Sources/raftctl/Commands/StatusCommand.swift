@@ -5,15 +5,18 @@ import RaftCore
 /// The command `raftctl status`.
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Shows the status of the nodes.",
+        commandName: "status", abstract: "Shows the health of the cluster, its problems, and all members.",
         discussion: """
-            The first table has a line for every endpoint, and for the leader. The second table shows the lengths of \
-            queues in each node, and mean times of the last five seconds: for a disk write (WRITE), from append to \
-            commit (COMMIT), in the state machine (APPLY), and until a read can start (READ). ROUNDTRIP is the last \
-            time to each peer and back.
+            The first line says whether the cluster is healthy, and how many more members it can lose. Each problem \
+            follows with a command that helps. One endpoint is enough, because that node asks the others. LAG is the \
+            number of committed entries that a member has not applied.
+
+            --verbose adds the lengths of queues in each node, and mean times of the last five seconds: for a disk \
+            write (WRITE), from append to commit (COMMIT), in the state machine (APPLY), and until a read can start \
+            (READ). ROUNDTRIP is the last time to each peer and back.
 
             With --output json, the command prints one object: for a single endpoint, the status of that node; \
-            otherwise that of the leader, or of the first node that answers.
+            otherwise that of the leader, or of the first node that answers. Its member `health` has the diagnosis.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -21,14 +24,17 @@ struct StatusCommand: AsyncParsableCommand {
     @Flag(name: .long, help: "Show the status again every second until interrupted.")
     var watch = false
 
+    @Flag(name: .long, help: "Also show the log, the queues and the latencies of each member.")
+    var verbose = false
+
     func run() async throws {
         let endpoints = try global.endpoints()
         let asked = global.noFollow ? Array(endpoints.prefix(1)) : endpoints
         while true {
-            let report = try await Survey(global).persistentReport(
+            let report = try await Survey(global, wantsViews: true).persistentReport(
                 on: asked, timeout: global.timeout.duration,
                 // With a single endpoint, the JSON object describes that node, even if another one leads.
-                findsLeader: !global.noFollow && (global.output == .text || asked.count > 1))
+                findsLeader: !global.noFollow && global.output == .json && asked.count > 1)
             try show(report)
             guard watch else { return }
             // Runs until the process is interrupted.
@@ -41,11 +47,12 @@ struct StatusCommand: AsyncParsableCommand {
         switch global.output {
         case .text:
             if watch { try StandardOutput.clearTerminal() }
-            try StandardOutput.write(report.table + report.loadTable)
+            try StandardOutput.write(report.text(isVerbose: verbose))
         case .json:
             let isOne = global.noFollow || report.rows.count == 1
-            if let status = isOne ? first : report.leader ?? first {
-                try StandardOutput.write(json: .status(status))
+            let status = isOne ? first : report.leader ?? first
+            if let view = report.rows.compactMap(\.view).first(where: { $0.own.status == status }) {
+                try StandardOutput.write(json: .status(Diagnosis(view)))
             }
         }
         guard first == nil, !watch else { return }

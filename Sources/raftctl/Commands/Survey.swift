@@ -8,9 +8,12 @@ struct Survey {
     private let tracer: RaftTracer
     private let trace: TraceContext?
     private let tls: TLSFiles?
+    /// Whether each node is asked for its view of the whole cluster too.
+    private let wantsViews: Bool
 
     /// - Throws: `Failure` if the command's trace cannot begin, or if the options name only a part of a certificate.
-    init(_ global: GlobalOptions) throws(Failure) {
+    init(_ global: GlobalOptions, wantsViews: Bool = false) throws(Failure) {
+        self.wantsViews = wantsViews
         tls = try global.tls()
         (tracer, trace) = try CommandTrace.begin(global.spans)
     }
@@ -19,7 +22,7 @@ struct Survey {
     func report(on addresses: [RaftAddress], timeout: Duration) async -> StatusReport {
         await withTaskGroup(of: (Int, StatusReport.Row).self) { group in
             for (position, address) in addresses.enumerated() {
-                group.addTask { (position, StatusReport.Row(address: address, result: await ask(address, timeout))) }
+                group.addTask { (position, await ask(address, timeout)) }
             }
             var rows: [(Int, StatusReport.Row)] = []
             for await row in group { rows.append(row) }
@@ -57,15 +60,15 @@ struct Survey {
             guard let address = try? RaftAddress(text), !report.rows.contains(where: { $0.address == address }) else {
                 continue
             }
-            let result = await ask(address, timeout)
+            let row = await ask(address, timeout)
             // From this host, the address may lead to a node of another cluster.
-            guard case .success(let status) = result, status.cluster == member.cluster else { continue }
-            return StatusReport.Row(address: address, result: result)
+            guard case .success(let status) = row.result, status.cluster == member.cluster else { continue }
+            return row
         }
         return nil
     }
 
-    private func ask(_ address: RaftAddress, _ timeout: Duration) async -> Result<RaftStatus, RaftError> {
+    private func ask(_ address: RaftAddress, _ timeout: Duration) async -> StatusReport.Row {
         var options = RaftClientOptions()
         options.tls = tls
         options.timeout = timeout
@@ -74,13 +77,18 @@ struct Survey {
         options.connection.isOperator = true
         options.trace = trace
         let client = RaftClient(endpoints: [address], options: options, tracer: tracer)
-        let result: Result<RaftStatus, RaftError>
+        let row: StatusReport.Row
         do throws(RaftError) {
-            result = .success(try await client.status())
+            if wantsViews {
+                let view = try await client.clusterView()
+                row = StatusReport.Row(address: address, result: .success(view.own.status), view: view)
+            } else {
+                row = StatusReport.Row(address: address, result: .success(try await client.status()))
+            }
         } catch {
-            result = .failure(error)
+            row = StatusReport.Row(address: address, result: .failure(error))
         }
         await client.close()
-        return result
+        return row
     }
 }

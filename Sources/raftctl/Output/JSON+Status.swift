@@ -3,7 +3,31 @@ import RaftCore
 import RaftMembership
 
 extension JSON {
-    /// Returns the object that `status --output json` prints.
+    /// Returns the object that `status --output json` prints: the status of one node, and its diagnosis.
+    static func status(_ diagnosis: Diagnosis) -> JSON {
+        let own = diagnosis.view.own.status
+        var json = status(own)
+        let problems = diagnosis.problems.map { problem -> JSON in
+            [
+                "kind": problem.kind.rawValue, "severity": problem.severity.rawValue, "node": problem.node?.rawValue,
+                "message": problem.message, "advice": problem.advice, "command": problem.command,
+            ]
+        }
+        let members = diagnosis.members.map { row -> JSON in
+            [
+                "id": row.id.rawValue, "role": row.role.rawValue, "state": row.state.rawValue, "lag": row.lag,
+                "usedBytes": row.report?.usedBytes, "freeBytes": row.report?.freeBytes,
+            ]
+        }
+        let health: JSON = [
+            "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
+            "problems": problems, "members": members,
+        ]
+        json.add("health", health)
+        return json
+    }
+
+    /// Returns the status of one node.
     static func status(_ status: RaftStatus) -> JSON {
         let (queues, latencies) = (status.queues, status.latencies)
         return [

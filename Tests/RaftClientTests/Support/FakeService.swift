@@ -133,6 +133,8 @@ final class FakeService: ClientService {
 
     func status(completion: @escaping @Sendable (RaftStatus) -> Void) { report { completion(Samples.status) } }
 
+    func clusterView(completion: @escaping @Sendable (ClusterView?) -> Void) { completion(nil) }
+
     func metrics(completion: @escaping @Sendable ([UInt8]) -> Void) {
         report { completion(Array("raft_term 3\n".utf8)) }
     }

@@ -1,0 +1,224 @@
+package import RaftCore
+package import RaftMembership
+
+extension Diagnosis {
+    /// One thing that is wrong, and what helps.
+    package struct Problem: Hashable, Sendable {
+        package enum Kind: String, Sendable {
+            case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
+            case stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
+        }
+
+        /// The urgency of a problem, the highest first.
+        package enum Severity: String, CaseIterable, Sendable {
+            case critical, warning
+            /// The cluster is healthy in spite of it.
+            case notice
+        }
+
+        package let kind: Kind
+        package let severity: Severity
+        /// The node that has the problem; nil if it is one of the whole cluster.
+        package let node: NodeID?
+        package let message: String
+        package let advice: String
+        /// One line for a shell. It never contains text from a node, because people paste it.
+        package let command: String
+    }
+
+    /// Returns the problems of one member.
+    func problems(of row: Row) -> [Problem] {
+        let id = row.id
+        var found: [Problem] = []
+        func add(_ kind: Problem.Kind, _ severity: Problem.Severity, saying: String, advice: String, run: String) {
+            found.append(
+                Problem(kind: kind, severity: severity, node: id, message: saying, advice: advice, command: run))
+        }
+        let log = "journalctl --unit raftd@\(id) --pager-end"
+        if let silence = row.silence {
+            let time = Self.text(silence)
+            guard row.report == nil else {
+                add(
+                    .unreachable, .warning, saying: "node \(id) runs, but the leader has not heard from it for \(time)",
+                    advice: "check the network between the two, and the node's log", run: log)
+                return found
+            }
+            let removal = hasQuorum ? "; if it is lost for ever, use raftctl member remove \(id)" : ""
+            add(
+                .unreachable, .warning, saying: "node \(id) has not been heard from for \(time)",
+                advice: "check the network, or start the node on its host" + removal, run: "systemctl start raftd@\(id)"
+            )
+            return found
+        }
+        if row.hasLostData {
+            add(
+                .lostData, .warning, saying: "node \(id) has lost data, and does not count for the quorum",
+                advice: "check its disk, and wait until the leader has made it a learner", run: Problem.watch)
+        } else if !row.votes, !row.record.promoteWhenCaughtUp, row.record.member.incarnation.rawValue >> 32 > 1 {
+            // With an odd number of voters, the learner is probably meant to stay one.
+            add(
+                .lostData, membership.voters.count.isMultiple(of: 2) ? .warning : .notice,
+                saying: "node \(id) has returned without its data, and does not vote",
+                advice: "check its disk, and then let it vote again", run: "raftctl member promote \(id)")
+        }
+        if let observer = view.reports.first(where: { $0.status.unreachableMembers.contains(id) }) {
+            add(
+                .wrongAddress, .warning,
+                saying: "node \(observer.status.node) cannot reach node \(id) at its recorded address, "
+                    + row.record.addresses.joined(separator: ", "),
+                advice: "correct the address", run: "raftctl member address \(id)=ADDRESS")
+        }
+        guard let report = row.report else {
+            let isCutOff = view.own.lost[id] != nil
+            add(
+                .noReport, isCutOff ? .warning : .notice,
+                saying: "node \(id) takes part, but \(isCutOff ? "cannot be reached from" : "sends no report to") node "
+                    + "\(view.own.status.node)",
+                advice: "check the network between the two, and the node's log", run: log)
+            return found
+        }
+        let status = report.status
+        let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact"
+        if let halt = status.halt {
+            add(
+                .halted, .critical,
+                saying: "the state machine of node \(id) has halted before entry \(halt.index): \(halt.reason)",
+                advice: halt.isTemporary
+                    ? "remove the cause; the state machine then resumes by itself"
+                    : "install a program that can apply the entry, and restart the node; delete nothing",
+                run: halt.isTemporary ? log : "systemctl restart raftd@\(id)")
+        }
+        if status.isDiskFull {
+            add(
+                .diskFull, .critical, saying: "node \(id) cannot store entries, because its disk is full",
+                advice: "free some space outside its data directory, or shorten its log; it resumes by itself",
+                run: compact)
+        } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {
+            add(
+                .diskLow, .warning, saying: "the disk of node \(id) has only \(Self.text(bytes: free)) free",
+                advice: "free some space outside its data directory, or shorten its log", run: compact)
+        }
+        if report.stateDiffers {
+            add(
+                .stateDiffers, .critical, saying: "the state of node \(id) differs from that of other members",
+                advice: "see “States that differ” in the guide “Emergencies”; a new comparison prints the steps",
+                run: "raftctl verify")
+        }
+        // A learner that is behind delays no write.
+        let delay: Problem.Severity = row.votes ? .warning : .notice
+        switch row.state {
+        case .stopped:
+            add(
+                .stopped, status.failure == nil ? .warning : .critical,
+                saying: status.failure.map { "node \(id) has stopped: \($0)" } ?? "node \(id) is shutting down",
+                advice: "see its log, and start it again", run: log)
+        case .snapshot:
+            let progress = report.snapshot.map {
+                ": \(Self.text(bytes: $0.acknowledgedBytes)) of \(Self.text(bytes: $0.bytes))"
+            }
+            add(
+                .snapshot, delay, saying: "node \(id) receives a snapshot\(progress ?? "")",
+                advice: "wait; the setting raft.snapshotRate of the leader limits the speed", run: Problem.watch)
+        case .lagging:
+            add(
+                .lagging, delay, saying: "node \(id) is catching up, and is \(row.lag ?? 0) entries behind",
+                advice:
+                    "wait; if the lag does not shrink, see whether its disk, its state machine or the network is slow",
+                run: "raftctl status --verbose --watch")
+        case .noLeader where leader != nil:
+            add(
+                .noLeader, delay, saying: "node \(id) does not hear the leader",
+                advice: "wait a moment; then check the network between the two, and the node's log", run: log)
+        default: break
+        }
+        return found
+    }
+
+    /// The problems that concern no single member, and do not stop writes.
+    var problemsOfCluster: [Problem] {
+        var found: [Problem] = []
+        let status = authority.status
+        if membership.isJoint || !status.isMembershipCommitted {
+            let old = membership.outgoingVoters.map { " from \(Self.list($0))" } ?? ""
+            found.append(
+                Problem(
+                    kind: .changing, severity: .notice, node: nil,
+                    message: "the membership is changing\(old) to the voters \(Self.list(membership.voters))",
+                    advice: "wait; another change is refused until then", command: "raftctl member list"))
+        }
+        if status.role == .leader, let problem = Problem.version(status) { found.append(problem) }
+        return found
+    }
+
+    // MARK: Text
+
+    package static func list(_ ids: [NodeID]) -> String { ids.map { "\($0)" }.joined(separator: ", ") }
+
+    /// Returns a rounded size, such as `512B`, `1.5MiB` or `80GiB`.
+    package static func text(bytes: UInt64) -> String {
+        let units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"]
+        let power = max(0, 63 - bytes.leadingZeroBitCount) / 10
+        let tenths = (UInt128(bytes) * 10) >> (10 * power)
+        let fraction = tenths < 100 && !tenths.isMultiple(of: 10) ? ".\(tenths % 10)" : ""
+        return "\(tenths / 10)\(fraction)\(units[power])"
+    }
+
+    /// Returns a rounded time, such as `300ms`, `42s` or `5h`.
+    private static func text(_ time: Duration) -> String {
+        switch time.milliseconds {
+        case ..<1000: "\(time.milliseconds)ms"
+        case ..<120_000: "\(time.milliseconds / 1000)s"
+        case ..<7_200_000: "\(time.milliseconds / 60_000)m"
+        default: "\(time.milliseconds / 3_600_000)h"
+        }
+    }
+}
+
+extension Diagnosis.Problem {
+    fileprivate static let watch = "raftctl status --watch"
+
+    static let noLeader = Self(
+        kind: .noLeader, severity: .critical, node: nil, message: "a majority of the voters runs, but none leads",
+        advice: "wait for the election; if it does not end, the logs of the nodes say why", command: watch)
+
+    static func noQuorum(missing: [NodeID], survivor: NodeID) -> Self {
+        Self(
+            kind: .noQuorum, severity: .critical, node: nil,
+            message: "there is no majority without node\(missing.count == 1 ? "" : "s") \(Diagnosis.list(missing))",
+            advice: "start the missing nodes; waiting loses no write. Only if they are lost for ever, follow “When the "
+                + "quorum is lost” in the guide “Emergencies”. On a stopped node, this shows what would be lost",
+            command: "raftd recover --config FILE --survivor \(survivor)")
+    }
+
+    static func notMember(_ status: RaftStatus) -> Self {
+        let (id, wasRemoved) = (status.node, status.role == .removed)
+        return Self(
+            kind: .notMember, severity: .critical, node: id,
+            message: "node \(id) \(wasRemoved ? "was removed from" : "is not yet a member of") cluster "
+                + status.clusterName,
+            advice: wasRemoved
+                ? "stop it, and ask a member"
+                : "a new cluster forms when all its first members run, or with raftctl bootstrap; to join one that "
+                    + "exists, send this to a member",
+            command: wasRemoved ? "systemctl disable --now raftd@\(id)" : "raftctl member add \(id)=ADDRESS")
+    }
+
+    /// Returns what keeps the cluster from using a later version of the state machine; nil if nothing does.
+    package static func version(_ status: RaftStatus) -> Self? {
+        let version = status.membership.machineVersion
+        if let available = status.availableVersion {
+            return Self(
+                kind: .version, severity: .notice, node: nil,
+                message: "the cluster holds version \(version) of the state machine, and all members know version "
+                    + "\(available)",
+                advice: "use it when you no longer want to go back", command: "raftctl raise-version")
+        }
+        guard let first = status.outdatedMembers.first else { return nil }
+        return Self(
+            kind: .version, severity: .notice, node: nil,
+            message: "the cluster uses version \(version) of the state machine until these nodes are upgraded and "
+                + "connected: \(Diagnosis.list(status.outdatedMembers))",
+            advice: "install the new program, and restart one node after the other",
+            command: "systemctl restart raftd@\(first)")
+    }
+}

@@ -1,0 +1,144 @@
+package import RaftCore
+package import RaftMembership
+
+/// The health of a cluster and what is wrong with it, for `raftctl status` and the page for operators.
+///
+/// It is a pure function of one node's view. The leader's word counts where there is one, because only the members that
+/// the leader reaches help to commit.
+package struct Diagnosis: Sendable {
+    package enum Level: String, Sendable {
+        /// There is no problem that needs an operator.
+        case healthy
+        /// The cluster takes writes, but has such a problem.
+        case degraded
+        /// The cluster takes no writes, as far as the node sees.
+        case unavailable
+    }
+
+    /// A member of the configuration.
+    package struct Row: Sendable {
+        package let record: Membership.Record
+        package var id: NodeID { record.member.id }
+        package let role: RaftRole
+        package let votes: Bool
+        package let state: MemberState
+        /// The time since its last message; nil if it is reachable.
+        package let silence: Duration?
+        package let report: MemberReport?
+        /// The number of committed entries that it has not applied; nil without a report.
+        package let lag: Int?
+        /// Whether it lacks data that it had acknowledged, so that it does not count for a quorum (rule M10).
+        let hasLostData: Bool
+
+        /// Whether it helps to commit entries, now or when it has caught up.
+        var stores: Bool { silence == nil && state != .stopped && report?.status.isDiskFull != true && !hasLostData }
+    }
+
+    package private(set) var level = Level.unavailable
+    /// One sentence with the level, and the number of members that the cluster can lose.
+    package private(set) var headline = ""
+    /// The number of members that may fail at once, whichever they are, while writes go on; nil if it takes none now.
+    package private(set) var canLose: Int?
+    /// The problems, the worst first.
+    package private(set) var problems: [Problem] = []
+    /// The members in the order of their ids. Empty if the node is not one of them.
+    package private(set) var members: [Row] = []
+    package private(set) var leader: NodeID?
+    package let view: ClusterView
+    /// The report that says who the members are, and which of them are reachable: the leader's, or else the node's own.
+    package let authority: MemberReport
+
+    package var membership: Membership { authority.status.membership }
+
+    package init(_ view: ClusterView) {
+        self.view = view
+        let own = view.own.status
+        authority = view.leader ?? view.own
+        let unavailable = "cluster \(own.clusterName) is unavailable, as far as node \(own.node) sees"
+        guard own.role != .removed, membership.slot(of: own.node) != nil else {
+            problems = [.notMember(own)]
+            headline = "\(unavailable): it is not a member"
+            return
+        }
+        let reports = Dictionary(view.reports.map { ($0.status.node, $0) }) { first, _ in first }
+        // A leader that runs without `RaftService` sends no reports.
+        let silentLeader = own.leader.flatMap { view.own.lost[$0.id] == nil && reports[$0.id] == nil ? $0.id : nil }
+        leader = view.leader?.status.node ?? silentLeader
+        let committed = view.leader?.status.commitIndex ?? view.reports.map(\.status.commitIndex).max() ?? .zero
+        members = membership.members.map { row(of: $0, reports[$0.member.id], committed: committed) }
+        members.sort { $0.id < $1.id }
+
+        let outage = outage
+        let found = [outage?.problem].compactMap { $0 } + members.flatMap(problems(of:)) + problemsOfCluster
+        problems = Problem.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
+        guard outage == nil, let leader else {
+            headline = "\(unavailable): \(outage?.reason ?? "")"
+            return
+        }
+        let count = tolerance
+        canLose = count
+        level = problems.contains { $0.severity != .notice } ? .degraded : .healthy
+        let reserve =
+            count == 0 ? "cannot lose another member" : "can lose \(count) more member\(count == 1 ? "" : "s")"
+        headline = "cluster \(own.clusterName) is \(level.rawValue): node \(leader) leads, and the cluster \(reserve)"
+    }
+
+    private func row(of record: Membership.Record, _ report: MemberReport?, committed: LogIndex) -> Row {
+        let id = record.member.id
+        let votes = membership.isVoter(id)
+        let peer = authority.status.peers.first { $0.id == id }
+        let silence = authority.lost[id]
+        var state = silence == nil ? report?.state ?? .unknown : .unreachable
+        // A new member learns of its membership from the log.
+        if state == .notMember { state = .lagging }
+        // A node that has just started needs up to a second to find out that it has caught up.
+        if state == .lagging, let status = report?.status, view.leader?.hasCommittedInTerm == true,
+            status.appliedIndex >= status.commitIndex, peer?.matchIndex ?? status.commitIndex >= committed
+        {
+            state = .ready
+        }
+        let isCandidate = silence == nil && report?.status.role == .candidate
+        let role: RaftRole =
+            id == leader
+            ? .leader : record.isWitness ? .witness : !votes ? .learner : isCandidate ? .candidate : .follower
+        return Row(
+            record: record, role: role, votes: votes, state: state, silence: silence, report: report,
+            lag: report.map { max(0, committed - $0.status.appliedIndex) },
+            hasLostData: peer?.state == "suspect" || report.map { $0.status.member != record.member } == true)
+    }
+
+    // MARK: Quorums
+
+    /// Returns the number of voters with a property beyond those that a quorum needs; negative if there are too few.
+    /// A joint configuration needs a majority of the old voters and one of the new voters (§6).
+    func spareVoters(_ isCounted: (Row) -> Bool) -> Int {
+        let counted = Set(members.filter(isCounted).map(\.id))
+        func spare(_ voters: [NodeID]) -> Int { voters.count(where: counted.contains) - (voters.count / 2 + 1) }
+        return min(spare(membership.voters), membership.outgoingVoters.map(spare) ?? .max)
+    }
+
+    var hasQuorum: Bool { spareVoters { $0.silence == nil && !$0.hasLostData } >= 0 }
+
+    /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it.
+    /// One voter must be left that can lead, which a witness and a node with a halted state machine cannot.
+    private var tolerance: Int {
+        let isCurrent: (Row) -> Bool = { $0.stores && [.ready, .unknown, .halted].contains($0.state) }
+        let successors = members.count {
+            isCurrent($0) && $0.state != .halted && !$0.record.isWitness && membership.voters.contains($0.id)
+        }
+        return max(0, min(spareVoters(isCurrent), successors - 1))
+    }
+
+    /// The reason why the cluster takes no writes, with a problem unless that of a member says it all.
+    private var outage: (reason: String, problem: Problem?)? {
+        guard hasQuorum else {
+            let missing = members.filter { $0.votes && ($0.silence != nil || $0.hasLostData) }.map(\.id)
+            return ("the quorum is lost", .noQuorum(missing: missing, survivor: view.own.status.node))
+        }
+        guard let leader else { return ("no node leads", .noLeader) }
+        let status = view.leader?.status
+        if status?.halt != nil { return ("the state machine of its leader, node \(leader), has halted", nil) }
+        if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
+        return spareVoters(\.stores) < 0 ? ("too few voters can store entries", nil) : nil
+    }
+}

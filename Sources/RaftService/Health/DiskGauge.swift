@@ -1,0 +1,55 @@
+import Glibc
+import RaftPlatform
+import Synchronization
+
+/// Measures a data directory on a thread of its own, because the disk may hang.
+final class DiskGauge: Sendable {
+    private struct State {
+        var used: UInt64?
+        var free: UInt64?
+        var isMeasuring = false
+    }
+
+    /// The number of files that are counted at most. A data directory has about ten.
+    private static let maximumFiles = 1000
+
+    private let path: String
+    private let worker = WorkerThread(name: "raft-disk-usage")
+    private let state = Mutex(State())
+
+    init(directory: String) { path = directory }
+
+    /// The last measured size of the directory's files, and the free space of its file system, in bytes.
+    var bytes: (used: UInt64?, free: UInt64?) { state.withLock { ($0.used, $0.free) } }
+
+    /// Starts a measurement, unless the last one has not ended.
+    func measure() {
+        guard !state.withLock({ exchange(&$0.isMeasuring, with: true) }) else { return }
+        worker.schedule { [self] in
+            var system = statvfs()
+            let free = statvfs(path, &system) == 0 ? UInt64(system.f_bavail) &* UInt64(system.f_frsize) : nil
+            var files = Self.maximumFiles
+            let used = Self.size(of: path, depth: 3, files: &files)
+            state.withLock { $0 = State(used: used, free: free) }
+        }
+    }
+
+    private static func size(of path: String, depth: Int, files: inout Int) -> UInt64? {
+        guard depth > 0, let directory = opendir(path) else { return nil }
+        defer { closedir(directory) }
+        var total: UInt64 = 0
+        while files > 0, let entry = readdir(directory) {
+            let offset = MemoryLayout<dirent>.offset(of: \.d_name) ?? 0
+            let name = String(cString: (UnsafeRawPointer(entry) + offset).assumingMemoryBound(to: CChar.self))
+            var status = stat()
+            guard name != ".", name != "..", lstat("\(path)/\(name)", &status) == 0 else { continue }
+            files -= 1
+            // Blocks, because files may have holes.
+            total &+= UInt64(clamping: status.st_blocks) &* 512
+            if status.st_mode & S_IFMT == S_IFDIR {
+                total &+= size(of: "\(path)/\(name)", depth: depth - 1, files: &files) ?? 0
+            }
+        }
+        return total
+    }
+}

@@ -1,0 +1,275 @@
+package import RaftClient
+import RaftCore
+import RaftMembership
+import RaftPlatform
+import Synchronization
+
+/// Answers probes, and asks the other members how they are: once a second, and whenever an operator asks.
+///
+/// A survey has three steps: a look at the node, to see which members are connected; a request to each of them; and,
+/// when all have answered or the time is up, a second look that completes the view. All work is done on one thread of
+/// its own, in `advance`. The driver only takes the looks and carries the bytes. Any thread may call this class.
+package final class HealthMonitor: Sendable {
+    package typealias Completion = @Sendable (ClusterView?) -> Void
+
+    /// The input from other threads.
+    private struct Inbox {
+        var vitals: NodeVitals?
+        /// The last unread report of each node.
+        var reports: [NodeID: [UInt8]] = [:]
+        /// The nodes that want a report.
+        var askers: Set<NodeID> = []
+        /// The callers of the next survey. Each client may have only a few requests pending.
+        var callers: [Completion] = []
+    }
+
+    /// The state that other threads use too.
+    private struct Shared {
+        var inbox = Inbox()
+        var probe = Readiness().probe
+        /// The time at which the driver was asked for a look; nil if it has answered.
+        var lookingSince: Duration?
+        var observer: (@Sendable (ClusterView) -> Void)?
+        /// The callers of the present survey.
+        var callers: [Completion] = []
+        var isStopping = false
+        var isStopped = false
+    }
+
+    private enum Phase {
+        case idle, firstLook, waiting, secondLook
+    }
+
+    /// The state of the monitor's thread.
+    private struct Work {
+        var phase = Phase.idle
+        var readiness = Readiness()
+        var reports: [NodeID: (report: MemberReport, time: Duration)] = [:]
+        /// The time of the oldest request that each member has not answered.
+        var unanswered: [NodeID: Duration] = [:]
+        /// The nodes that get a report after the present look.
+        var askers: Set<NodeID> = []
+        var isLooking = false
+        var nextSurvey = Duration.zero
+        /// The time at which the observer next gets a view.
+        var nextSecond = Duration.zero
+    }
+
+    /// The longest wait for the reports. A later one counts for the next survey.
+    private static let patience = Duration.milliseconds(500)
+    /// The time between two surveys of a node that is not ready, so that it soon notices when it is.
+    private static let shortPause = Duration.milliseconds(250)
+    /// The times for which the driver may hang before the node is not ready, and before it is not live.
+    private static let stall = (ready: Duration.seconds(5), live: Duration.seconds(30))
+
+    private let look: @Sendable (@escaping @Sendable (NodeVitals) -> Void) -> Void
+    private let send: @Sendable ([UInt8], [NodeID]) -> Void
+    private let clock: @Sendable () -> Duration
+    /// The silence after which a connected member counts as lost.
+    private let silenceLimit: Duration
+    private let disk: DiskGauge?
+    private let alarms = AlarmThread(name: "raft-health")
+    private let shared = Mutex(Shared())
+    private let work = Mutex(Work())
+
+    /// Starts the monitor.
+    /// - Parameter clock: A steady clock, which tests replace.
+    init(
+        _ raft: Raft<some StateMachine>,
+        clock: @escaping @Sendable () -> Duration = { .nanoseconds(MonotonicClock.nanoseconds()) }
+    ) {
+        look = { raft.vitals(completion: $0) }
+        send = { raft.send(report: $0, to: $1) }
+        self.clock = clock
+        silenceLimit = max(.seconds(3), raft.options.electionTimeout.upperBound * 2)
+        disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
+        raft.receiveReports { [weak self] sender, bytes in
+            self?.post { inbox in
+                guard inbox.askers.count + inbox.reports.count < 2 * Membership.maximumMembers else { return }
+                if bytes.isEmpty { inbox.askers.insert(sender) } else { inbox.reports[sender] = bytes }
+            }
+        }
+        disk?.measure()
+        post { _ in }
+    }
+
+    // MARK: Any thread
+
+    package var readiness: RaftProbe {
+        let (probe, isStopping) = shared.withLock { ($0.probe, $0.isStopping) }
+        if isStopping { return RaftProbe(isPassing: false, reason: "the node is shutting down") }
+        return failure(afterStall: Self.stall.ready) ?? probe
+    }
+
+    package var liveness: RaftProbe {
+        failure(afterStall: Self.stall.live) ?? RaftProbe(isPassing: true, reason: "the node runs")
+    }
+
+    private func failure(afterStall limit: Duration) -> RaftProbe? {
+        guard let since = shared.withLock({ $0.isStopped ? nil : $0.lookingSince }) else { return nil }
+        let time = clock() - since
+        guard time > limit else { return nil }
+        return RaftProbe(isPassing: false, reason: "the node's event loop has hung for \(time.milliseconds / 1000)s")
+    }
+
+    /// Asks all members for their reports. Callers that come at the same time share one survey.
+    /// - Parameter completion: Gets a view from after this call, or nil if the node has stopped. It must not block.
+    package func survey(_ completion: @escaping Completion) {
+        if !post({ $0.callers.append(completion) }) { completion(nil) }
+    }
+
+    /// Sets the function that gets a view once a second. It must not block.
+    package func observe(_ observer: @escaping @Sendable (ClusterView) -> Void) {
+        shared.withLock { $0.observer = observer }
+    }
+
+    /// Makes the node unready, because it is about to stop.
+    func announceShutdown() { shared.withLock { $0.isStopping = true } }
+
+    /// Ends the monitor and its surveys. Further calls have no effect.
+    func stop() {
+        let callers = shared.withLock { shared in
+            (shared.isStopping, shared.isStopped, shared.observer) = (true, true, nil)
+            return exchange(&shared.callers, with: []) + exchange(&shared.inbox.callers, with: [])
+        }
+        alarms.stop()
+        for caller in callers { caller(nil) }
+    }
+
+    /// Changes the inbox and wakes the thread. Returns false if the monitor has stopped.
+    @discardableResult
+    private func post(_ change: (inout Inbox) -> Void) -> Bool {
+        let isRunning = shared.withLock { shared in
+            if !shared.isStopped { change(&shared.inbox) }
+            return !shared.isStopped
+        }
+        alarms.set(0, at: 0) { [weak self] in self?.advance() }
+        return isRunning
+    }
+
+    // MARK: The monitor's thread
+
+    private func advance() {
+        work.withLock { work in
+            let now = clock()
+            let inbox = shared.withLock { shared in
+                if shared.inbox.vitals != nil { shared.lookingSince = nil }
+                return exchange(&shared.inbox, with: Inbox(callers: shared.inbox.callers))
+            }
+            for (id, bytes) in inbox.reports { receive(bytes, from: id, &work, at: now) }
+            if let vitals = inbox.vitals { process(vitals, &work, at: now) }
+            if work.askers.count < Membership.maximumMembers { work.askers.formUnion(inbox.askers) }
+            // A member that has let an earlier survey wait in vain does not delay this one.
+            let deadline = work.unanswered.values.max().map { $0 + Self.patience } ?? now
+            // A look that is under way began too early to be a step of the survey.
+            guard !work.isLooking else { return }
+            if work.phase == .waiting, now >= deadline { work.phase = .secondLook }
+            if work.phase == .idle {
+                let hasCallers = shared.withLock { shared in
+                    shared.callers += exchange(&shared.inbox.callers, with: [])
+                    return !shared.callers.isEmpty
+                }
+                if hasCallers || now >= work.nextSurvey { work.phase = .firstLook }
+            }
+            if work.phase == .firstLook || work.phase == .secondLook || !work.askers.isEmpty {
+                work.isLooking = true
+                shared.withLock { $0.lookingSince = now }
+                return look { [weak self] vitals in self?.post { $0.vitals = vitals } }
+            }
+            let pause = (work.phase == .waiting ? deadline : work.nextSurvey) - now
+            alarms.set(1, at: MonotonicClock.nanoseconds() + pause.nanoseconds) { [weak self] in self?.advance() }
+        }
+    }
+
+    /// Keeps a report. One that cannot be read is ignored: it is only for operators.
+    private func receive(_ bytes: [UInt8], from id: NodeID, _ work: inout Work, at now: Duration) {
+        // Only the members that were asked have a place, so that others cannot fill the memory.
+        guard work.unanswered.removeValue(forKey: id) != nil || work.reports[id] != nil,
+            let report = try? bytes.withUnsafeBytes({ try MemberReport(decoding: $0) }), report.status.node == id
+        else { return }
+        work.reports[id] = (report, now)
+    }
+
+    /// Uses a look at the node: for the probes, for the nodes that have asked, and for the next step of the survey.
+    private func process(_ vitals: NodeVitals, _ work: inout Work, at now: Duration) {
+        work.isLooking = false
+        work.reports = work.reports.filter { vitals.connected.contains($0) && now - $1.time <= silenceLimit }
+        work.unanswered = work.unanswered.filter { vitals.connected.contains($0.key) }
+        let status = vitals.metrics.status
+        let leader = status.leader.flatMap { work.reports[$0.id]?.report }
+        work.readiness.record(sample(vitals, leader: leader), at: now)
+        shared.withLock { $0.probe = work.readiness.probe }
+        let own = report(vitals, state: work.readiness.state)
+        if !work.askers.isEmpty { send(own.forPeers.encode(), Array(exchange(&work.askers, with: []))) }
+        switch work.phase {
+        case .firstLook:
+            // A node that is behind may not know all members yet.
+            let members = status.membership.members + (leader?.status.membership.members ?? [])
+            let asked = vitals.connected.intersection(members.map(\.member.id) + [status.leader?.id ?? status.node])
+                .subtracting([status.node])
+            for id in asked where work.unanswered[id] == nil { work.unanswered[id] = now }
+            send([], Array(asked))
+            work.phase = .waiting
+        case .secondLook:
+            // The last report of a leader that hangs must not hide that this node has given up on it.
+            let others = work.reports.filter { id, last in
+                last.report.status.role != .leader || id == status.leader?.id || work.unanswered[id] == nil
+            }
+            finish(ClusterView(own: own, others: others.values.map(\.report)), &work, at: now)
+        case .idle, .waiting: break
+        }
+    }
+
+    private func finish(_ view: ClusterView, _ work: inout Work, at now: Duration) {
+        work.phase = .idle
+        let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
+        for caller in callers { caller(view) }
+        if now >= work.nextSecond {
+            // Keeps the pace, but does not make up for lost time.
+            work.nextSecond = max(work.nextSecond + .seconds(1), now + .milliseconds(750))
+            disk?.measure()
+            observer?(view)
+        }
+        work.nextSurvey = view.own.state == .ready ? work.nextSecond : min(work.nextSecond, now + Self.shortPause)
+    }
+
+    private func sample(_ vitals: NodeVitals, leader: MemberReport?) -> Readiness.Sample {
+        let status = vitals.metrics.status
+        var sample = Readiness.Sample(
+            status: status, committed: status.commitIndex, isConfirmed: vitals.hasCommittedInTerm,
+            snapshot: vitals.snapshot, isStopping: shared.withLock { $0.isStopping })
+        guard status.role != .leader else { return sample }
+        let confirmed = leader.flatMap { $0.hasCommittedInTerm && $0.status.term == status.term ? $0.status : nil }
+        sample.committed = max(status.commitIndex, confirmed?.commitIndex ?? vitals.leaderCommit)
+        sample.isConfirmed = confirmed != nil
+        return sample
+    }
+
+    private func report(_ vitals: NodeVitals, state: MemberState) -> MemberReport {
+        let (metrics, reads) = (vitals.metrics, vitals.metrics.reads)
+        var report = MemberReport(metrics.status, state: state)
+        report.hasCommittedInTerm = vitals.hasCommittedInTerm
+        report.stateDiffers = metrics.stateDiffers
+        for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {
+            report.lost[id] = time
+        }
+        report.snapshot = state == .snapshot ? vitals.snapshot : nil
+        (report.usedBytes, report.freeBytes) = disk?.bytes ?? (nil, nil)
+        report.reads = reads.linearizable &+ reads.lease &+ reads.follower &+ reads.bounded &+ reads.stale
+        report.installedSnapshots = metrics.snapshots.installed
+        if metrics.status.role == .leader { report.commitTimes = metrics.proposeToCommit.counts }
+        return report
+    }
+}
+
+extension MemberReport {
+    /// The report without its large parts. The others need only the leader's configuration.
+    fileprivate var forPeers: MemberReport {
+        var report = self
+        if status.role != .leader { report.status.membership = Membership() }
+        if let reason = status.halt?.reason {
+            report.status.halt?.reason = String(decoding: reason.utf8.prefix(1000), as: UTF8.self)
+        }
+        return report
+    }
+}

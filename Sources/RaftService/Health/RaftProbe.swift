@@ -1,0 +1,17 @@
+/// The answer to a probe of an orchestrator or a load balancer.
+///
+/// ```swift
+/// let probe = service.readiness
+/// return Response(status: probe.isPassing ? .ok : .serviceUnavailable, body: probe.reason)
+/// ```
+public struct RaftProbe: Hashable, Sendable {
+    /// Whether the node passes the probe.
+    public let isPassing: Bool
+    /// The reason for people, in one line. It contains ids and numbers, but no data of the cluster.
+    public let reason: String
+
+    package init(isPassing: Bool, reason: String) {
+        self.isPassing = isPassing
+        self.reason = reason
+    }
+}

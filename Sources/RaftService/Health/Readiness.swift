@@ -1,0 +1,90 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+
+/// Decides whether a node is ready, from its states over time.
+///
+/// The lag is measured in time, because no number of entries suits both an idle cluster and a busy one. A node has
+/// caught up when it applies within two seconds what the leader has committed, and is behind again when that takes
+/// five. The gap between the two keeps the answer from flapping under load.
+struct Readiness {
+    /// One state of the node.
+    struct Sample {
+        var status: RaftStatus
+        /// The highest index that the node has heard to be committed.
+        var committed: LogIndex
+        /// Whether the leader has confirmed that index. Heartbeats do not tell a node how far it is behind.
+        var isConfirmed: Bool
+        var snapshot: RaftStatus.Transfer?
+        var isStopping = false
+    }
+
+    private static let catchUpTime = Duration.seconds(2)
+    private static let toleratedLag = Duration.seconds(5)
+
+    private(set) var state = MemberState.notMember
+    private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
+    private var isCaughtUp = false
+    /// A committed entry that the node has yet to apply, and when it learned of it.
+    private var goal: (index: LogIndex, since: Duration)?
+    /// The first and the last time of the present period with a leader. An election does not end it.
+    private var led: (first: Duration, last: Duration)?
+
+    /// - Parameter now: The time on any steady clock.
+    mutating func record(_ sample: Sample, at now: Duration) {
+        let status = sample.status
+        // After a long time without a leader, the node does not know what it has missed.
+        if let led, now - led.last > Self.toleratedLag { (self.led, isCaughtUp, goal) = (nil, false, nil) }
+        if status.leader != nil {
+            let first = led?.first ?? now
+            led = (first, now)
+            // A leader that runs without `RaftService` never confirms. By now its requests have brought the index.
+            if sample.isConfirmed || isCaughtUp || now - first > Self.toleratedLag { follow(sample, at: now) }
+        }
+        let reason: String
+        (state, reason) = judge(sample)
+        if state == .snapshot { isCaughtUp = false }
+        probe = RaftProbe(isPassing: state == .ready, reason: reason)
+    }
+
+    private mutating func follow(_ sample: Sample, at now: Duration) {
+        let applied = sample.status.appliedIndex
+        guard applied < sample.committed else { return (isCaughtUp, goal) = (true, nil) }
+        if let goal {
+            guard applied >= goal.index else {
+                if now - goal.since > Self.toleratedLag { isCaughtUp = false }
+                // A wrong index in one report must not keep the node unready for ever (rule N6).
+                return self.goal = (min(goal.index, sample.committed), goal.since)
+            }
+            if now - goal.since <= Self.catchUpTime { isCaughtUp = true }
+        }
+        goal = (sample.committed, now)
+    }
+
+    private func judge(_ sample: Sample) -> (MemberState, String) {
+        let status = sample.status
+        let node = "node \(status.node)"
+        if sample.isStopping { return (.stopped, "\(node) is shutting down") }
+        if status.failure != nil { return (.stopped, "\(node) has stopped") }
+        if status.role == .removed { return (.notMember, "\(node) was removed from the cluster") }
+        // Without the reason, which may quote a command.
+        if let halt = status.halt {
+            return (.halted, "the state machine of \(node) has halted before entry \(halt.index)")
+        }
+        if status.isDiskFull { return (.diskFull, "the disk of \(node) is full") }
+        if let snapshot = sample.snapshot, snapshot.index > status.appliedIndex, status.leader != nil {
+            let (received, size) = (snapshot.acknowledgedBytes, snapshot.bytes)
+            return (.snapshot, "\(node) receives a snapshot: \(received) of \(size) bytes")
+        }
+        guard status.membership.slot(of: status.member) != nil else {
+            return (.notMember, "\(node) is not yet a member of the cluster")
+        }
+        guard let leader = status.leader?.id else { return (.noLeader, "\(node) knows no leader") }
+        guard isCaughtUp else {
+            let lag = sample.committed - status.appliedIndex
+            return (.lagging, "\(node) is catching up" + (lag > 0 ? ", and is \(lag) entries behind" : ""))
+        }
+        let role = leader == status.node ? "leads" : "is a \(status.role.rawValue) of node \(leader)"
+        return (.ready, "\(node) \(role) in term \(status.term)")
+    }
+}

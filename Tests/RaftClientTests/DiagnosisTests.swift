@@ -1,0 +1,174 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+import Testing
+
+@testable import raftctl
+
+@Suite("The diagnosis of a cluster")
+struct DiagnosisTests {
+    struct Case: Sendable, CustomTestStringConvertible {
+        let testDescription: String
+        let view: ClusterView
+        /// The level, the number of members that may be lost, and the kinds of the problems with their nodes.
+        let expected: String
+
+        init(_ name: String, _ cluster: SampleCluster, from node: NodeID? = nil, is expected: String) {
+            testDescription = name
+            view = cluster.view(of: node)
+            self.expected = expected
+        }
+    }
+
+    private static func quorums() throws -> [Case] {
+        let (three, five) = (try SampleCluster(), try SampleCluster(voters: [1, 2, 3, 4, 5]))
+        let joint = try SampleCluster(voters: [1, 2, 3, 4, 5], old: [1, 2, 3])
+        let learners = try SampleCluster(learners: [4, 5])
+        let witness = try SampleCluster(witnesses: [3])
+        return [
+            Case("one node", try SampleCluster(voters: [1]), is: "healthy 0"),
+            Case("three", three, from: 2, is: "healthy 1"),
+            Case("four", try SampleCluster(voters: [1, 2, 3, 4]), is: "healthy 1"),
+            Case("five", five, is: "healthy 2"),
+            Case("five without one", five.killing(5), is: "degraded 1 unreachable:5"),
+            Case("an election", three.killing(1), is: "unavailable noLeader unreachable:1"),
+            Case("a lost quorum", three.killing(1, 3), is: "unavailable noQuorum unreachable:1 unreachable:3"),
+            Case("a leader alone", three.killing(2, 3), is: "unavailable noQuorum unreachable:2 unreachable:3"),
+            Case("learners add nothing", learners, is: "healthy 1"),
+            Case("lost learners take nothing", learners.killing(4, 5), is: "degraded 1 unreachable:4 unreachable:5"),
+            Case(
+                "learners are not a quorum", learners.killing(2, 3),
+                is: "unavailable noQuorum unreachable:2 unreachable:3"),
+            Case("a witness", witness, is: "healthy 1"),
+            Case("a witness cannot lead", witness.halted(2), is: "degraded 0 halted:2"),
+            Case("both halves count", joint, is: "healthy 1 changing"),
+            Case("a new voter is lost", joint.killing(5), is: "degraded 1 unreachable:5 changing"),
+            Case("an old voter is lost", joint.killing(3), is: "degraded 0 unreachable:3 changing"),
+            Case(
+                "the old half is lost", joint.killing(2, 3),
+                is: "unavailable noQuorum unreachable:2 unreachable:3 changing"),
+        ]
+    }
+
+    private static func faults() throws -> [Case] {
+        let three = try SampleCluster()
+        let suspect = RaftStatus.Peer(id: 3, matchIndex: 100, state: "suspect")
+        return [
+            Case("a voter lags", three.behind(3), is: "degraded 0 lagging:3"),
+            Case("a learner lags", try SampleCluster(learners: [4]).behind(4), is: "healthy 1 lagging:4"),
+            Case(
+                "a node has not yet noticed that it has caught up", three.with(3) { $0?.state = .lagging },
+                is: "healthy 1"),
+            Case("a snapshot", three.behind(3, .snapshot), is: "degraded 0 snapshot:3"),
+            Case("a halted follower still votes", three.halted(3), is: "degraded 1 halted:3"),
+            Case("a halted leader", three.halted(1), is: "unavailable halted:1"),
+            Case("a full follower", three.full(3), is: "degraded 0 diskFull:3"),
+            Case("a full leader", three.full(1), is: "unavailable diskFull:1"),
+            Case("a full disk and a lost node", three.killing(2).full(3), is: "unavailable diskFull:3 unreachable:2"),
+            Case("little space", three.with(2) { $0?.freeBytes = 1 << 20 }, is: "degraded 1 diskLow:2"),
+            Case("another state", three.with(2) { $0?.stateDiffers = true }, is: "degraded 1 stateDiffers:2"),
+            Case("a node stops", three.with(2) { $0?.state = .stopped }, is: "degraded 0 stopped:2"),
+            Case("lost entries", three.with(1) { $0?.status.peers = [suspect] }, is: "degraded 0 lostData:3"),
+            Case("a new incarnation", three.with(3) { $0?.status.member.incarnation = 9 }, is: "degraded 0 lostData:3"),
+            Case(
+                "a learner after lost data", try SampleCluster(voters: [1, 2], learners: [3], returned: [3]),
+                is: "degraded 0 lostData:3"),
+            Case("an old release", three.with(1) { $0?.status.outdatedMembers = [3] }, is: "healthy 1 version"),
+            Case(
+                "a wrong address", three.with(2) { $0?.status.unreachableMembers = [3] },
+                is: "degraded 1 wrongAddress:3"),
+        ]
+    }
+
+    private static func views() throws -> [Case] {
+        let three = try SampleCluster()
+        let withoutThird = three.with(3) { $0 = nil }
+        return [
+            Case(
+                "only the leader misses a node", three.with(1) { $0?.lost[3] = .seconds(5) }, from: 2,
+                is: "degraded 0 unreachable:3"),
+            Case(
+                "only a follower misses a node", withoutThird.with(2) { $0?.lost[3] = .seconds(5) }, from: 2,
+                is: "degraded 1 noReport:3"),
+            Case("a leader without reports", three.with(1) { $0 = nil }, is: "healthy 1 noReport:1"),
+            Case(
+                "a leader of an earlier term",
+                three.with(2, 3) { report in
+                    report?.status.term = 4
+                    report?.status.leader = nil
+                }, from: 2, is: "unavailable noLeader"),
+            Case(
+                "a follower that knows no members yet", three.with(3) { $0?.status.membership = Membership() }, from: 3,
+                is: "healthy 1"),
+            Case(
+                "a removed node", three.with(3) { $0?.status.role = .removed }, from: 3, is: "unavailable notMember:3"),
+        ]
+    }
+
+    @Test(
+        "It has the level, the number of members that can be lost, and the problems",
+        arguments: try quorums() + faults() + views())
+    func table(_ test: Case) {
+        let diagnosis = Diagnosis(test.view)
+        let problems = diagnosis.problems.map { $0.kind.rawValue + ($0.node.map { ":\($0)" } ?? "") }
+        let words = [diagnosis.level.rawValue] + (diagnosis.canLose.map { ["\($0)"] } ?? []) + problems
+        #expect(words.joined(separator: " ") == test.expected)
+    }
+
+    @Test("raftctl prints the headline, each problem with its command, and all members")
+    func text() throws {
+        let cluster = try SampleCluster(learners: [4]).killing(3).behind(4, .snapshot)
+            .with(4) { $0?.snapshot = RaftStatus.Transfer(index: 90, bytes: 80 << 20, acknowledgedBytes: 1536) }
+            .with(1, 2) { report in
+                report?.usedBytes = 70 << 20
+                report?.freeBytes = 5 << 40
+            }
+        #expect(
+            Diagnosis(cluster.view(of: 2)).text(isVerbose: false) == """
+                cluster demo is degraded: node 1 leads, and the cluster cannot lose another member
+
+                warning: node 3 has not been heard from for 42s
+                  check the network, or start the node on its host; if it is lost for ever, use raftctl member remove 3:
+                    systemctl start raftd@3
+
+                notice: node 4 receives a snapshot: 1.5KiB of 80MiB
+                  wait; the setting raft.snapshotRate of the leader limits the speed:
+                    raftctl status --watch
+
+                NODE  ROLE      STATE        TERM  APPLIED  LAG  DISK   FREE  ADDRESS
+                1     leader    ready        3     100      0    70MiB  5TiB  unix:1
+                2     follower  ready        3     100      0    70MiB  5TiB  unix:2
+                3     follower  unreachable  -     -        -    -      -     unix:3
+                4     learner   snapshot     3     40       60   -      -     unix:4
+
+                """)
+    }
+
+    @Test("Among several endpoints, raftctl believes a node with a leader, and names those that do not answer")
+    func endpoints() throws {
+        let views = [try SampleCluster().killing(1, 2).view(), try SampleCluster().killing(3).view()]
+        var rows = try views.map {
+            StatusReport.Row(address: try RaftAddress("unix:a"), result: .success($0.own.status), view: $0)
+        }
+        rows.append(.init(address: try RaftAddress("unix:b"), result: .failure(RaftError(.unreachable, "b is down"))))
+        for rows in [rows, rows.reversed()] {
+            let text = StatusReport(rows: rows).text(isVerbose: false)
+            #expect(text.hasPrefix("cluster demo is degraded: ") && text.hasSuffix("unix:3\nb is down\n"))
+        }
+    }
+
+    @Test("A view survives its encoding, a report may have later fields, and one that is cut short is refused")
+    func codec() throws {
+        var report = MemberReport(Samples.status, state: .snapshot)
+        (report.hasCommittedInTerm, report.stateDiffers, report.lost) = (false, true, [2: .seconds(4), 7: .zero])
+        report.snapshot = RaftStatus.Transfer(index: 1, bytes: 3, acknowledgedBytes: 2)
+        (report.usedBytes, report.reads, report.installedSnapshots, report.commitTimes) = (4, 5, 6, [7, 8])
+        let view = ClusterView(own: report, others: [MemberReport(Samples.status, state: .ready)])
+        #expect(try ClusterView(decoding: view.encode()) == view)
+        let bytes = report.encode()
+        #expect(try (bytes + [1, 2]).withUnsafeBytes { try MemberReport(decoding: $0) } == report)
+        for count in bytes.indices {
+            #expect(throws: WireError.self) { try bytes[..<count].withUnsafeBytes { try MemberReport(decoding: $0) } }
+        }
+    }
+}

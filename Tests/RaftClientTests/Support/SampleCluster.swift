@@ -1,0 +1,75 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+
+/// The reports of a cluster in which node 1 leads and all is well, until a test changes them.
+struct SampleCluster: Sendable {
+    private(set) var reports: [NodeID: MemberReport] = [:]
+
+    /// - Parameter returned: Members in their second incarnation.
+    init(
+        voters: [NodeID] = [1, 2, 3], old: [NodeID]? = nil, learners: [NodeID] = [], witnesses: [NodeID] = [],
+        returned: [NodeID] = []
+    ) throws {
+        let records = Set(voters + (old ?? []) + learners).map { id in
+            let member = Member(id: id, incarnation: Incarnation((returned.contains(id) ? 2 : 1) << 32))
+            return Membership.Record(member: member, addresses: ["unix:\(id)"], isWitness: witnesses.contains(id))
+        }
+        let membership = try Membership(members: records, voters: voters, outgoingVoters: old)
+        for member in records.map(\.member) {
+            let role: RaftRole = member.id == 1 ? .leader : .follower
+            var status = RaftStatus(member: member, clusterName: "demo", role: role, term: 3)
+            status.leader = LeaderHint(id: 1)
+            (status.membership, status.isMembershipCommitted) = (membership, true)
+            (status.commitIndex, status.appliedIndex, status.lastIndex) = (100, 100, 100)
+            reports[member.id] = MemberReport(status, state: .ready)
+        }
+    }
+
+    /// Returns the cluster without these nodes. If node 1 is among them, no node leads.
+    func killing(_ ids: NodeID...) -> Self {
+        var copy = self
+        for id in ids { copy.reports[id] = nil }
+        for id in copy.reports.keys {
+            for lost in ids { copy.reports[id]?.lost[lost] = .seconds(42) }
+            if ids.contains(1) { copy.reports[id]?.status.leader = nil }
+            if ids.contains(1) { copy.reports[id]?.state = .noLeader }
+        }
+        return copy
+    }
+
+    /// Returns the cluster with other reports of these nodes; with none, if `change` sets nil.
+    func with(_ ids: NodeID..., change: (inout MemberReport?) -> Void) -> Self {
+        var copy = self
+        for id in ids { change(&copy.reports[id]) }
+        return copy
+    }
+
+    func behind(_ id: NodeID, _ state: MemberState = .lagging) -> Self {
+        with(id) { report in
+            report?.state = state
+            report?.status.appliedIndex = 40
+        }
+    }
+
+    func halted(_ id: NodeID) -> Self {
+        with(id) { report in
+            report?.state = .halted
+            report?.status.halt = RaftStatus.Halt(index: 7, reason: "a bug")
+        }
+    }
+
+    func full(_ id: NodeID) -> Self {
+        with(id) { report in
+            report?.state = .diskFull
+            report?.status.isDiskFull = true
+        }
+    }
+
+    /// Returns the view of the node with the lowest id, or of another one.
+    func view(of id: NodeID? = nil) -> ClusterView {
+        var others = reports.values.sorted { $0.status.node < $1.status.node }
+        let own = others.remove(at: others.firstIndex { $0.status.node == id } ?? 0)
+        return ClusterView(own: own, others: others)
+    }
+}
