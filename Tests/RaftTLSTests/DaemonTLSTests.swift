@@ -19,7 +19,7 @@
     @Suite("A daemon with certificates", .timeLimit(.minutes(1)))
     struct DaemonTLSTests {
         /// The files of a cluster of one node, which serves clients and metrics over TCP.
-        private struct Files {
+        private struct Files: Sendable {
             let directory: TemporaryDirectory
             let certificates: TestCertificates
             let clients: Int
@@ -63,13 +63,16 @@
             }
 
             /// Returns whether the owner of a certificate can read the metrics over HTTPS.
-            func canReadMetrics(_ owner: String?) -> Bool {
+            func canReadMetrics(_ owner: String?) -> Bool { answer(to: "/metrics", of: owner, has: "^raft_term ") }
+
+            /// Returns whether the answer to a request over HTTPS has a line that matches a pattern.
+            func answer(to path: String, of owner: String?, has pattern: String) -> Bool {
                 let options = owner.map {
                     "-cert '\(certificates.path($0 + ".pem"))' -key '\(certificates.path($0 + ".key"))'"
                 }
                 let command =
-                    "printf 'GET /metrics HTTP/1.1\\r\\n\\r\\n' | openssl s_client -quiet -connect "
-                    + "127.0.0.1:\(metrics) \(options ?? "") 2>/dev/null | grep -q '^raft_term '"
+                    "printf 'GET \(path) HTTP/1.1\\r\\n\\r\\n' | openssl s_client -quiet -connect "
+                    + "127.0.0.1:\(metrics) \(options ?? "") 2>/dev/null | grep -q '\(pattern)'"
                 return system(command) == 0
             }
 
@@ -173,12 +176,25 @@
             await node.shutdown()
         }
 
-        @Test("Metrics are served over HTTPS to clients with a certificate")
+        @Test("Over HTTPS, probes need no certificate, and everything else needs one of the cluster (N3)")
         func metrics() async throws {
             let files = try await Files()
             let node = try await files.startNode()
             #expect(files.canReadMetrics("client-read"))
-            #expect(!files.canReadMetrics(nil))
+            #expect(files.answer(to: "/", of: "client-read", has: "</html>"))
+            #expect(files.answer(to: "/livez", of: nil, has: "^HTTP/1.1 200 "))
+            #expect(await eventually { files.answer(to: "/readyz", of: nil, has: "^node 1 leads") })
+            #expect(await eventually { files.answer(to: "/cluster.json", of: "client-read", has: "headline") })
+            for path in ["/", "/cluster.json", "/metrics"] {
+                #expect(files.answer(to: path, of: nil, has: "^HTTP/1.1 403 "))
+            }
+            // A certificate that is presented is still verified.
+            _ = try TestCertificates(in: files.certificates.path("foreign"))
+            try files.certificates.makeKey("stranger")
+            try files.certificates.issue("stranger", uri: "raft://other/clients/read")
+            for owner in ["foreign/client-read", "stranger"] {
+                #expect(!files.answer(to: "/metrics", of: owner, has: "^HTTP"))
+            }
             await node.shutdown()
         }
 

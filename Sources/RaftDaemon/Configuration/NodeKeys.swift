@@ -141,7 +141,7 @@ extension ConfigurationTable {
                 summary: "The lowest level that is recorded"),
             SettingKey(
                 "metrics.listen", .addresses, default: [],
-                summary: "The addresses on which the node answers GET /metrics over HTTP"),
+                summary: "The addresses on which the node serves metrics, probes and the page for operators over HTTP"),
             SettingKey(
                 "metrics.allowInsecureTCP", .boolean, default: false,
                 summary: "Serve metrics over TCP in clear text, also to other hosts, and also if the node has "

@@ -1,8 +1,11 @@
 import NIOCore
 import NIOHTTP1
 import RaftMetricsExport
+import RaftPlatform
+import RaftService
+import RaftTLS
 
-/// A connection of a metrics collector. It serves one request and is then closed. Used on its event loop.
+/// A connection of a probe, a collector or a browser. It serves one request and is then closed. Used on its event loop.
 final class MetricsConnection: ChannelInboundHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart
@@ -13,26 +16,34 @@ final class MetricsConnection: ChannelInboundHandler {
         case asking
         /// The response is being sent. Further input is ignored.
         case leaving
+        /// The response was sent, and the client is to close the connection.
+        case sent
         case ended
     }
 
-    /// Whether the request is served. If there were too many connections, it is refused.
-    let isServed: Bool
+    /// Whether its request counts towards `MetricsLimits.maximumRequests`.
+    private(set) var isServed = false
     private let hub: MetricsHub
+    private let needsCertificate: Bool
+    /// The owner of the client's certificate; nil if it has none.
+    private var owner: CertifiedIdentity?
+    /// Nil after the end. Unlike the context, it is there before the channel is active.
+    private var channel: (any Channel)?
     private var phase = Phase.reading
     private var context: ChannelHandlerContext?
     /// False for a HEAD request, whose response only says how long the body is.
     private var includesBody = true
     private var deadline: Scheduled<Void>?
 
-    init(hub: MetricsHub, isServed: Bool) {
+    init(hub: MetricsHub, channel: any Channel, needsCertificate: Bool) {
         self.hub = hub
-        self.isServed = isServed
+        self.channel = channel
+        self.needsCertificate = needsCertificate
     }
 
     func channelActive(context: ChannelHandlerContext) {
+        guard case .reading = phase else { return }
         self.context = context
-        guard isServed else { return answer(.serviceUnavailable, "too many connections: try again later\n") }
         schedule(hub.limits.requestTimeout) { $0.answer(.requestTimeout, "the request took too long\n") }
     }
 
@@ -41,11 +52,12 @@ final class MetricsConnection: ChannelInboundHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .verified(let identity)? = event as? CertificateEvent { owner = identity }
         // A client that has closed its sending side still expects the response.
         if case .inputClosed? = event as? ChannelEvent {
             switch phase {
-            case .reading, .leaving: close()
-            case .asking, .ended: break
+            case .reading, .sent: close()
+            case .asking, .leaving, .ended: break
             }
         }
         context.fireUserInboundEventTriggered(event)
@@ -67,14 +79,60 @@ final class MetricsConnection: ChannelInboundHandler {
 
     private func serve(_ request: HTTPRequestHead) {
         includesBody = request.method != .HEAD
-        guard request.path == "/metrics" else { return answer(.notFound, "not found: ask for /metrics\n") }
+        let path = request.path
+        guard ["/", "/cluster.json", "/metrics", "/livez", "/readyz"].contains(path) else {
+            return answer(.notFound, "not found: ask for /, /metrics, /livez or /readyz\n")
+        }
         guard request.method == .GET || request.method == .HEAD else {
             return answer(.methodNotAllowed, "use GET\n")
         }
+        if path == "/livez" { return answer(hub.source?.liveness() ?? .starting(isPassing: true)) }
+        if path == "/readyz" { return answer(hub.source?.readiness() ?? .starting(isPassing: false)) }
+        if let objection {
+            hub.refused(objection)
+            return answer(.forbidden, objection + "\n")
+        }
+        guard hub.hasRoom else { return answer(.serviceUnavailable, "too many requests: try again later\n") }
+        isServed = true
+        if path == "/" { return answerWithPage() }
+        guard let source = hub.source else { return answer(.starting(isPassing: false)) }
+        if path == "/metrics" { return collect(from: source) }
+        guard let text = source.cluster() else {
+            return answer(
+                .serviceUnavailable, "the node has no recent view of the cluster: it starts, stops or hangs\n")
+        }
+        answer(.ok, text, type: "application/json")
+    }
+
+    /// The reason why the client may use only the probes; nil if it may use everything. Each role includes `read`.
+    private var objection: String? {
+        if let owner { return hub.source?.objection(owner) }
+        return needsCertificate ? "the client has no certificate: use one with the role read" : nil
+    }
+
+    private func answer(_ probe: RaftProbe) { answer(probe.isPassing ? .ok : .serviceUnavailable, probe.reason + "\n") }
+
+    /// Sends the page. The policy allows only its own script and style, and requests to this server.
+    private func answerWithPage() {
+        let nonce = (0..<2).map { _ in String(RandomSource.next(), radix: 16) }.joined()
+        let policy = [
+            "default-src 'none'", "script-src 'nonce-\(nonce)'", "style-src 'nonce-\(nonce)'", "connect-src 'self'",
+            "img-src data:", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'",
+            "require-trusted-types-for 'script'",
+        ]
+        let page = Self.pageParts.joined(separator: " nonce=\"\(nonce)\"")
+        answer(.ok, page, type: "text/html; charset=utf-8", policy: policy.joined(separator: "; "))
+    }
+
+    /// The page, split where its tags for the script and the style take the nonce.
+    private static let pageParts = OperatorPage.html.replacing("<script>", with: "<script\0>")
+        .replacing("<style>", with: "<style\0>").split(separator: "\0")
+
+    private func collect(from source: MetricsSource) {
         phase = .asking
         schedule(hub.limits.answerTimeout) { $0.close() }
         let bound = NIOLoopBound(self, eventLoop: hub.eventLoop)
-        hub.ask { [eventLoop = hub.eventLoop] report in
+        source.metrics { [eventLoop = hub.eventLoop] report in
             // Write the response on this event loop, and not on the node's own, which has more important work.
             eventLoop.execute { bound.value.answered(report) }
         }
@@ -85,27 +143,31 @@ final class MetricsConnection: ChannelInboundHandler {
         leave(.ok, PrometheusText.render(report), type: PrometheusText.contentType)
     }
 
-    private func answer(_ status: HTTPResponseStatus, _ body: String) {
+    private func answer(
+        _ status: HTTPResponseStatus, _ body: String, type: String = "text/plain; charset=utf-8", policy: String? = nil
+    ) {
         guard case .reading = phase else { return }
         schedule(hub.limits.answerTimeout) { $0.close() }
-        leave(status, body, type: "text/plain; charset=utf-8")
+        leave(status, body, type: type, policy: policy)
     }
 
     /// Sends the response, and closes after the client did, or after a second. If the node closed the connection while
     /// bytes of the client were unread, the client might never receive the response.
-    private func leave(_ status: HTTPResponseStatus, _ body: String, type: String) {
+    private func leave(_ status: HTTPResponseStatus, _ body: String, type: String, policy: String? = nil) {
         phase = .leaving
         guard let context else { return }
         var headers: HTTPHeaders = [
             "Content-Type": type, "Content-Length": "\(body.utf8.count)", "Cache-Control": "no-store",
-            "Connection": "close",
+            "X-Content-Type-Options": "nosniff", "Connection": "close",
         ]
+        if let policy { headers.add(name: "Content-Security-Policy", value: policy) }
         if status == .methodNotAllowed { headers.add(name: "Allow", value: "GET, HEAD") }
         let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
         context.write(wrapOutboundOut(.head(head)), promise: nil)
         if includesBody { context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: body)))), promise: nil) }
         context.writeAndFlush(wrapOutboundOut(.end(nil))).assumeIsolated().whenComplete { [weak self] _ in
             guard let self, case .leaving = phase else { return }
+            phase = .sent
             context.close(mode: .output, promise: nil)
             schedule(.seconds(1)) { $0.close() }
         }
@@ -119,9 +181,10 @@ final class MetricsConnection: ChannelInboundHandler {
     }
 
     func close() {
-        let context = context
+        let channel = channel
         ended()
-        context?.close(promise: nil)
+        // Not through TLS, whose farewell would let a client keep the descriptor for seconds.
+        try? channel?.pipeline.syncOperations.context(handlerType: SocketEnd.self).close(promise: nil)
     }
 
     private func ended() {
@@ -130,7 +193,14 @@ final class MetricsConnection: ChannelInboundHandler {
         deadline?.cancel()
         deadline = nil
         context = nil
+        channel = nil
         hub.ended(self)
+    }
+}
+
+extension RaftProbe {
+    fileprivate static func starting(isPassing: Bool) -> RaftProbe {
+        RaftProbe(isPassing: isPassing, reason: "the node is starting, and reads its data")
     }
 }
 
@@ -141,6 +211,11 @@ extension HTTPRequestHead {
         guard !target.hasPrefix("/"), let scheme = target.firstRange(of: "://") else { return target }
         return target[scheme.upperBound...].drop { $0 != "/" }
     }
+}
+
+/// A handler that does nothing. It is the first of its channel, so that a close from there goes straight to the socket.
+final class SocketEnd: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
 }
 
 /// A handler that passes on only the first bytes of a connection, so that the HTTP decoder never keeps more.

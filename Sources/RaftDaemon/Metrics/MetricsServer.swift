@@ -1,16 +1,16 @@
 import NIOCore
 package import RaftCore
-import RaftMetricsExport
 import RaftTLS
 import RaftTracing
 import RaftTransportUnix
 
-/// Serves `GET /metrics` over HTTP/1.1, with one request per connection.
+/// Serves probes, metrics and the page for operators over HTTP/1.1, with one request per connection.
+///
+/// It listens before the node opens its data, which may take minutes, so that a liveness probe does not end the start.
 package final class MetricsServer: Sendable {
     private let eventLoop: any EventLoop
     private let limits: MetricsLimits
     private let certificates: Certificates?
-    private let admit: @Sendable (CertifiedIdentity) -> String?
     private let tracer: RaftTracer
     private let hub: NIOLoopBoundBox<MetricsHub>
     private let listeners: ListenerSet
@@ -19,21 +19,18 @@ package final class MetricsServer: Sendable {
     /// - Parameters:
     ///   - eventLoop: An event loop without important work.
     ///   - certificates: The certificates for connections over TCP, unless the limits allow clear text.
-    ///   - admit: Returns why the owner of a certificate may not read the metrics, or nil.
-    ///   - ask: Collects the node's metrics, and calls back on any thread.
-    init(
-        eventLoop: any EventLoop, limits: MetricsLimits, certificates: Certificates? = nil,
-        admit: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }, tracer: RaftTracer,
-        ask: @escaping @Sendable (@escaping @Sendable (MetricReport) -> Void) -> Void
-    ) {
+    init(eventLoop: any EventLoop, limits: MetricsLimits, certificates: Certificates? = nil, tracer: RaftTracer) {
         self.eventLoop = eventLoop
         self.limits = limits
         self.certificates = limits.allowInsecureTCP ? nil : certificates
-        self.admit = admit
         self.tracer = tracer
         listeners = ListenerSet(for: "metrics", on: eventLoop)
-        hub = .makeBoxSendingValue(MetricsHub(eventLoop: eventLoop, limits: limits, ask: ask), eventLoop: eventLoop)
+        hub = .makeBoxSendingValue(
+            MetricsHub(eventLoop: eventLoop, limits: limits, tracer: tracer), eventLoop: eventLoop)
     }
+
+    /// Serves a node from now on. Before this call, the answers say that the node is starting.
+    func serve(_ source: MetricsSource) { eventLoop.execute { [hub] in hub.value.source = source } }
 
     /// Listens on all addresses.
     /// - Returns: The addresses. A port 0 is replaced by the port that the kernel chose.
@@ -44,16 +41,17 @@ package final class MetricsServer: Sendable {
         options.certificates = certificates
         options.allowInsecureTCP = limits.allowInsecureTCP
         options.allowsLoopback = true
-        options.admit = admit
+        // An orchestrator has no certificate for its probes. Each other request is checked.
+        options.allowsAnonymous = true
+        options.admit = { _ in nil }
         options.maximumConnections = limits.maximumConnections
         options.tracer = tracer
         return try await listeners.listen(
-            on: addresses, options: options,
-            refused: { [hub, tracer] reason, _ in
-                guard hub.value.refusals.next() != nil else { return }
-                tracer.notice(.clientRefused, "a metrics collector was refused: \(reason)", fields: [.reason(reason)])
-            },
-            accepted: { [hub] channel, _ in try hub.value.accepted(channel) })
+            on: addresses, options: options, refused: { [hub] reason, _ in hub.value.refused(reason) },
+            accepted: { [hub, hasTLS = certificates != nil] channel, address in
+                let isTCP = if case .tcp = address.kind { true } else { false }
+                try hub.value.accepted(channel, needsCertificate: hasTLS && isTCP)
+            })
     }
 
     /// Stops accepting connections and closes all. Further calls have no effect.

@@ -106,7 +106,9 @@ package final class DaemonNode: Service {
         let transport = try registry.transport(configuration.transportModule).make(context)
         let threads = NodeThreads()
         let raft: Raft<AnyStateMachine>
+        var servers = Servers()
         do {
+            servers.metrics = try await listenForMetrics(context, threads: threads)
             var options = configuration.raft
             options.clientAddresses = configuration.clientsAdvertise
             var startup = NodeStartup(node: configuration.id, clusterName: configuration.cluster, options: options)
@@ -115,22 +117,23 @@ package final class DaemonNode: Service {
             raft = try await Raft.start(
                 machine, startup, storage: storage, transport: transport.running(in: threads.environment))
         } catch {
+            await servers.metrics?.shutdown()
             await threads.end()
             throw error
         }
         raft.setMemberAddresses(
             Dictionary(configuration.members.map { ($0.id, [$0.address]) }, uniquingKeysWith: { $0 + $1 }))
         let raftService = makeService(of: raft, machine: machineModule, context: context)
-        var servers = Servers()
         do {
             try await raftService.clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)
-            servers.metrics = try await serveMetrics(raftService.metrics, of: raft, context: context, threads: threads)
+            servers.metrics?.serve(MetricsSource(raftService, of: raft))
             return DaemonNode(
                 context, raft: raft, service: raftService, servers: servers, reporter: reporter, threads: threads)
         } catch {
             await servers.gateways.stopListening()
+            await servers.metrics?.shutdown()
             await raftService.shutdown()
             await threads.end()
             throw error
@@ -157,16 +160,15 @@ package final class DaemonNode: Service {
             serving: .init(json: machine.json, limits: limits, certificates: context.certificates), options: options)
     }
 
-    private static func serveMetrics(
-        _ metrics: NodeMetrics, of raft: Raft<AnyStateMachine>, context: ModuleContext, threads: NodeThreads
-    ) async throws -> MetricsServer? {
+    private static func listenForMetrics(_ context: ModuleContext, threads: NodeThreads) async throws -> MetricsServer?
+    {
         let configuration = context.configuration
         guard !configuration.metricsListen.isEmpty else { return nil }
         var limits = MetricsLimits()
         limits.allowInsecureTCP = configuration.metricsAllowInsecureTCP
         let server = MetricsServer(
             eventLoop: threads.makeEventLoop(), limits: limits, certificates: context.certificates,
-            admit: { raft.objection(toClient: $0) }, tracer: context.tracer, ask: { metrics.reports.get($0) })
+            tracer: context.tracer)
         try await server.start(listening: configuration.metricsListen.map { try RaftAddress($0) })
         return server
     }

@@ -7,7 +7,7 @@ import Testing
 @testable import RaftDaemon
 @testable import RaftService
 
-@Suite("Serving metrics over HTTP", .timeLimit(.minutes(1)), .serialized)
+@Suite("Serving probes, metrics and the page over HTTP", .timeLimit(.minutes(1)), .serialized)
 struct MetricsServerTests {
     private static let get = "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n"
 
@@ -18,19 +18,20 @@ struct MetricsServerTests {
 
     /// Runs `body` with a server whose metrics do not change.
     private func withServer(
-        _ limits: MetricsLimits = MetricsLimits(), at text: String? = nil,
+        _ limits: MetricsLimits = MetricsLimits(), at text: String? = nil, isStarting: Bool = false,
         ask: (@Sendable (@escaping @Sendable (MetricReport) -> Void) -> Void)? = nil,
         _ body: (RaftAddress) async throws -> Void
     ) async throws {
         try await withTemporaryDirectory { directory in
             let server = MetricsServer(
-                eventLoop: MultiThreadedEventLoopGroup.singleton.next(), limits: limits, tracer: .silent,
-                ask: ask
-                    ?? { completion in
-                        var report = MetricReport()
-                        report.add(.term, 7)
-                        completion(report)
-                    })
+                eventLoop: MultiThreadedEventLoopGroup.singleton.next(), limits: limits, tracer: .silent)
+            var report = MetricReport()
+            report.add(.term, 7)
+            let source = MetricsSource(
+                liveness: { RaftProbe(isPassing: true, reason: "runs") },
+                readiness: { RaftProbe(isPassing: false, reason: "lags") }, metrics: ask ?? { [report] in $0(report) },
+                cluster: { "{}" }, objection: { _ in nil })
+            if !isStarting { server.serve(source) }
             let address = try RaftAddress(text ?? "unix:\(directory)/m.sock")
             let bound = try await server.start(listening: [address])
             try await body(bound[0])
@@ -72,7 +73,7 @@ struct MetricsServerTests {
     @Test(
         "Any other request is refused, with the correct one",
         arguments: [
-            ("GET / HTTP/1.1\r\n\r\n", 404), ("POST /other HTTP/1.1\r\n\r\n", 404),
+            ("GET /health HTTP/1.1\r\n\r\n", 404), ("POST /other HTTP/1.1\r\n\r\n", 404),
             ("POST /metrics HTTP/1.1\r\nContent-Length: 5\r\n\r\nhello", 405),
             ("DELETE /metrics HTTP/1.0\r\n\r\n", 405),
             ("hello\r\n\r\n", 400), ("GET /metrics HTTP/3.0\r\n\r\n", 505),
@@ -115,19 +116,58 @@ struct MetricsServerTests {
         }
     }
 
-    @Test("A connection above the limit gets a 503, and the others continue")
+    /// Returns the status and the body of the answer for a path.
+    private func fetch(_ path: String, at address: RaftAddress) throws -> String {
+        let answer = try #require(try PlainSocket.ask("GET \(path) HTTP/1.1\r\n\r\n", at: address))
+        return answer.head.dropFirst(9).prefix(4) + answer.body
+    }
+
+    @Test("Probes have their reason in the body, and a node that is starting is live but not ready")
+    func probes() async throws {
+        let paths = ["/livez", "/readyz", "/cluster.json"]
+        try await withServer { address in
+            let answers = try paths.map { try fetch($0, at: address) }
+            #expect(answers == ["200 runs\n", "503 lags\n", "200 {}"])
+        }
+        try await withServer(isStarting: true) { address in
+            let answers = try (paths + ["/metrics"]).map { try fetch($0, at: address) }
+            #expect(answers == [200, 503, 503, 503].map { "\($0) the node is starting, and reads its data\n" })
+        }
+    }
+
+    @Test("The page may run only its own script and style, by a nonce that is new each time")
+    func page() async throws {
+        try await withServer { address in
+            var nonces: Set<Substring> = []
+            for _ in 1...2 {
+                let page = try #require(try PlainSocket.ask("GET / HTTP/1.1\r\n\r\n", at: address))
+                let policy =
+                    /Content-Security-Policy: default-src 'none'; script-src 'nonce-(\w+)'; style-src 'nonce-\1';/
+                let nonce = try #require(page.head.firstMatch(of: policy)).1
+                #expect(
+                    page.body.contains("<script nonce=\"\(nonce)\">")
+                        && page.body.contains("<style nonce=\"\(nonce)\">"))
+                nonces.insert(nonce)
+            }
+            #expect(nonces.count == 2)
+        }
+    }
+
+    @Test("Requests above the limit get a 503, but neither they nor idle connections keep a probe out")
     func full() async throws {
         var limits = MetricsLimits()
-        limits.maximumConnections = 2
-        try await withServer(limits) { address in
-            // It is not known which connection is accepted third.
-            let connections = try (0..<3).map { _ in try PlainSocket(address) }
-            let extra = try #require(connections[2].readAll())
-            #expect(extra.hasPrefix("HTTP/1.1 503 "))
-            connections[0].send(Self.get)
-            #expect(connections[0].readAll()?.hasPrefix("HTTP/1.1 200 ") == true)
-            connections[1].send(Self.get)
-            #expect(connections[1].readAll()?.hasPrefix("HTTP/1.1 200 ") == true)
+        (limits.maximumRequests, limits.requestTimeout) = (1, .seconds(3600))
+        let asked = AsyncStream.makeStream(of: (@Sendable (MetricReport) -> Void).self)
+        try await withServer(limits, ask: { asked.continuation.yield($0) }) { address in
+            let served = try PlainSocket(address)
+            served.send(Self.get)
+            let answer = await asked.stream.first { _ in true }
+            let idle = try (0..<2 * limits.maximumConnections).map { _ in try PlainSocket(address) }
+            let answers = try ["/livez", "/metrics"].map { try fetch($0, at: address) }
+            #expect(answers == ["200 runs\n", "503 too many requests: try again later\n"])
+            #expect(idle[0].readAll() == "", "the oldest idle connection has made room")
+            answer?(MetricReport())
+            #expect(served.readAll()?.hasPrefix("HTTP/1.1 200 ") == true)
         }
     }
 
@@ -137,7 +177,7 @@ struct MetricsServerTests {
             var limits = MetricsLimits()
             limits.allowInsecureTCP = isAllowed
             let server = MetricsServer(
-                eventLoop: MultiThreadedEventLoopGroup.singleton.next(), limits: limits, tracer: .silent, ask: { _ in })
+                eventLoop: MultiThreadedEventLoopGroup.singleton.next(), limits: limits, tracer: .silent)
             let address = try RaftAddress("tcp:0.0.0.0:0")
             if isAllowed {
                 try await server.start(listening: [address])

@@ -1,0 +1,27 @@
+import RaftCore
+import RaftMetricsExport
+import RaftService
+import RaftTLS
+
+/// The node behind a metrics server. No function blocks.
+struct MetricsSource: Sendable {
+    var liveness: @Sendable () -> RaftProbe
+    var readiness: @Sendable () -> RaftProbe
+    /// Collects the node's metrics, and calls back on any thread.
+    var metrics: @Sendable (@escaping @Sendable (MetricReport) -> Void) -> Void
+    /// Returns the data of the page; nil if the node has none that is recent.
+    var cluster: @Sendable () -> String?
+    /// Returns why the owner of a certificate may not read the metrics and the page, or nil.
+    var objection: @Sendable (CertifiedIdentity) -> String?
+}
+
+extension MetricsSource {
+    init<Machine>(_ service: RaftService<Machine>, of raft: Raft<Machine>) {
+        let document = ClusterDocument()
+        service.metrics.health.observe { document.record($0) }
+        self.init(
+            liveness: { service.liveness }, readiness: { service.readiness },
+            metrics: { service.metrics.reports.get($0) }, cluster: { document.text },
+            objection: { raft.objection(toClient: $0) })
+    }
+}

@@ -1,0 +1,97 @@
+import Foundation
+import NIOHTTP1
+import RaftProcesses
+import TestHelpers
+import Testing
+
+extension RealProcesses {
+    @Suite("The health of a cluster")
+    struct HealthTests {
+        /// A cluster whose nodes serve probes, and tell no other node their addresses for clients.
+        private struct Watched {
+            let cluster: ProcessCluster
+            private var ports: [Int: Int] = [:]
+
+            init(_ settings: [String: String] = [:]) async throws {
+                cluster = try ProcessCluster.make(spares: 1)
+                cluster.set(settings.merging(["clients.advertise": "unix:/nowhere"]) { own, _ in own })
+                for id in 1...4 {
+                    let port = try await freePort()
+                    ports[id] = port
+                    cluster.set(["metrics.listen": "tcp:127.0.0.1:\(port)"], of: [id])
+                }
+                try cluster.startAll()
+            }
+
+            /// Returns the status code and the body; nothing if the node does not listen.
+            func get(_ path: String, of id: Int) async -> String {
+                let answer = try? await sendHTTPRequest(.GET, path, to: ports[id] ?? 0)
+                return answer.map { "\($0.status.code) \($0.text)" } ?? ""
+            }
+
+            func wait(for path: String, of id: Int, toHave text: String) async throws {
+                try await waitUntil("\(path) of node \(id) has “\(text)”") { await get(path, of: id).contains(text) }
+            }
+
+            /// Waits until `raftctl status` with one endpoint prints a text, and returns all of its output.
+            @discardableResult
+            func status(at id: Int, has text: String) async throws -> String {
+                try await poll("the status at node \(id) has “\(text)”") {
+                    let output = try await cluster.raftctl(["status"], at: [id]).output
+                    return output.contains(text) ? output : nil
+                }
+            }
+        }
+
+        @Test("One member shows all the others, also after the leader was killed and when the quorum is lost")
+        func losses() async throws {
+            let watched = try await Watched()
+            let old = try await watched.cluster.leader()
+            let (survivor, other) = (old % 3 + 1, (old + 1) % 3 + 1)
+            let healthy = try await watched.status(at: survivor, has: "and the cluster can lose 1 more member\n\nNODE")
+            #expect(healthy.contains(" is healthy: "))
+            #expect(healthy.matches(of: /ready .* [1-9][0-9.]*[KM]iB .*iB/).count == 3, "\(healthy)")
+            try await watched.wait(for: "/readyz", of: survivor, toHave: "200 node \(survivor) ")
+
+            watched.cluster.kill(old)
+            let degraded = try await watched.status(at: survivor, has: "cannot lose another member")
+            #expect(degraded.contains(" is degraded: ") && degraded.contains("systemctl start raftd@\(old)\n"))
+
+            watched.cluster.kill(other)
+            try await watched.status(at: survivor, has: "as far as node \(survivor) sees: the quorum is lost\n")
+            try await watched.wait(for: "/readyz", of: survivor, toHave: "503 node \(survivor) knows no leader")
+            #expect(await watched.get("/livez", of: survivor) == "200 the node runs")
+            try await watched.wait(for: "/cluster.json", of: survivor, toHave: #""level":"unavailable""#)
+            // Only an event ends with its message.
+            let event = "no majority without nodes \(min(old, other)), \(max(old, other))\"}"
+            try await watched.wait(for: "/cluster.json", of: survivor, toHave: event)
+
+            try watched.cluster.start(old)
+            try await watched.wait(for: "/cluster.json", of: survivor, toHave: "the quorum is back")
+        }
+
+        @Test("A node that waits for its snapshot is not ready, and a witness is")
+        func snapshot() async throws {
+            let watched = try await Watched(["raft.snapshotRate": "64KiB"])
+            let cluster = watched.cluster
+            let leader = try await cluster.leader()
+            let late = leader % 3 + 1
+            try await cluster.add(4, ["--witness"])
+            cluster.kill(late)
+            let client = try cluster.client()
+            for key in 1...8 { _ = try await client.put("\(key)", String(repeating: "x", count: 1 << 19)) }
+            for id in cluster.ids where id != late {
+                try await cluster.wait(for: id, toCatchUpWith: leader)
+                #expect(try await cluster.raftctl(["--no-follow", "compact"], at: [id]).code == 0)
+            }
+            try cluster.start(late)
+            try await waitUntil("node \(late) receives the snapshot") {
+                let answer = await watched.get("/readyz", of: late)
+                #expect(!answer.hasPrefix("200"), "\(answer)")
+                return answer.hasPrefix("503 node \(late) receives a snapshot: ")
+            }
+            try await watched.status(at: 4, has: "warning: node \(late) receives a snapshot: ")
+            try await watched.wait(for: "/readyz", of: 4, toHave: "200 node 4 is a witness")
+        }
+    }
+}
