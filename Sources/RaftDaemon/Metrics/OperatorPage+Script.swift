@@ -125,6 +125,7 @@ extension OperatorPage {
         function stateOf({ state, ready, silentMs, snapshot }) {
           if (ready) return ["good", "ready"];
           if (state === "unreachable") return ["critical", `unreachable for ${duration(silentMs)}`];
+          if (state === "unknown") return ["notice", "no report"];
           if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * snapshot.receivedBytes / snapshot.bytes)}%`];
           const words = state.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`);
           return [["stopped", "halted", "diskFull"].includes(state) ? "critical" : "warning", words];
@@ -138,10 +139,11 @@ extension OperatorPage {
               return html("td", { class: "number", "data-label": label },
                 html("span", problem ? { class: "marked", "data-tone": problem.severity } : {}, text));
             };
+            const role = !member.reachable && member.role === "follower" ? "voter" : member.role;
             return html("tr", { "data-key": member.id },
               html("td", {},
                 html("strong", {}, `Node ${member.id}`), " ", html("code", { class: "muted" }, member.address)),
-              html("td", {}, member.id === leader ? labelled("leader", html("strong", {}, member.role)) : member.role),
+              html("td", {}, member.id === leader ? labelled("leader", html("strong", {}, role)) : role),
               html("td", {}, labelled(...stateOf(member))),
               number("Term", count(member.term)),
               number("Applied", count(member.appliedIndex)),
@@ -234,7 +236,7 @@ extension OperatorPage {
           show(drawing,
             scale.ticks.map(tick => [
               line("grid", axis.left, y(tick), axis.right, y(tick)),
-              label(axis.left - 8, y(tick), "end", compact(tick))]),
+              label(axis.left - 8, y(tick), "end", tick < 1e4 ? rounded(tick) : compact(tick))]),
             axis.ticks,
             cluster.events.filter(({ kind, time }) => kind === "election" && axis.contains(time))
               .map(({ time }) => vertical("election", time)),
@@ -258,13 +260,21 @@ extension OperatorPage {
           const y = node => 14 + 27 * lanes.indexOf(node);
           drawing.setAttribute("height", 27 * lanes.length + margin.bottom + 4);
           const axis = timeAxis(cluster, drawing);
+          // Events that are too close share one mark, which has the icon of the most important one.
+          const rank = event => ["notice", "good", "warning", "critical", "leader"].indexOf(eventTone(event));
+          const marks = [];
+          for (const event of events.filter(({ time }) => axis.contains(time)).sort((a, b) => rank(b) - rank(a))) {
+            const near = marks.find(([{ node, time }]) =>
+              node === event.node && Math.abs(axis.x(time) - axis.x(event.time)) < 12);
+            if (near) near.push(event); else marks.push([event]);
+          }
           show(drawing,
             lanes.map(node => [
               line("grid", axis.left, y(node), axis.right, y(node)),
               label(0, y(node), "start", node == null ? "cluster" : `node ${node}`)]),
             axis.ticks,
-            events.filter(({ time }) => axis.contains(time)).map(event => svg("g", {},
-              svg("title", {}, `${clock(event.time)} ${event.message}`),
+            marks.map(([event, ...others]) => svg("g", {},
+              svg("title", {}, [event, ...others].map(({ time, message }) => `${clock(time)} ${message}`).join(" · ")),
               icon(eventTone(event), { x: axis.x(event.time) - 8, y: y(event.node) - 8, width: 16, height: 16 }))));
         }
 

@@ -23,7 +23,7 @@ extension OperatorPage {
         [hidden] { display: none !important; }
         html { background: var(--page); color: var(--text); }
         body {
-          max-width: 72rem; margin: auto; padding: 0 1.5rem; overflow-wrap: anywhere;
+          max-width: 72rem; margin: auto; padding: 0 1.5rem; overflow-wrap: anywhere; text-wrap-style: pretty;
           font: .875rem/1.5 Inter, system-ui, sans-serif;
         }
         h1 { font-size: 1.375rem; line-height: 1.3; font-weight: 600; letter-spacing: -.015em; }
@@ -90,10 +90,12 @@ extension OperatorPage {
         table { width: 100%; margin: -.125rem 0 -.5rem; border-collapse: collapse; }
         th { padding-bottom: .5rem; color: var(--muted); font-size: .75rem; font-weight: 500; text-align: left; }
         td { padding: .5625rem 0; border-top: 1px solid var(--line); }
-        th + th, td + td { padding-left: 1rem; white-space: nowrap; }
-        td:first-child strong { margin-right: .5rem; }
+        th + th, td + td { padding-left: 1rem; }
+        th:nth-child(2) { width: 7.5rem; }
+        th:nth-child(3) { width: 13rem; }
+        td:first-child strong { margin-right: .5rem; white-space: nowrap; }
         td code { font-size: .75rem; }
-        .number { width: 9%; text-align: right; }
+        .number { width: 5.5rem; text-align: right; white-space: nowrap; }
         .marked { color: var(--tone); font-weight: 600; }
 
         /* Plots and events */
@@ -111,11 +113,11 @@ extension OperatorPage {
         #events li { padding: .1875rem 0; }
         #events time { flex: none; margin-right: .25rem; }
 
-        @media (min-width: 56rem) {
+        @media (width >= 56rem) {
           .plots, .history { grid-template-columns: repeat(2, minmax(0, 1fr)); }
         }
         /* On a narrow screen, each member is a block with its own labels. */
-        @media (max-width: 48rem) {
+        @media (width < 56rem) {
           body { padding: 0 .75rem; }
           h1 { font-size: 1.125rem; }
           .card { padding: .875rem; }
