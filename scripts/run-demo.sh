@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # Starts a cluster of three processes, kills the leader, and shows that no acknowledged write is lost (`make run`).
 #
-# KEEP=1 leaves the cluster running. ETCD=1 also shows etcd's API, on the ports 23791 to 23793 of loopback.
+# KEEP=1 leaves the cluster running, with the page for operators on free ports of loopback.
+# ETCD=1 also shows etcd's API, on the ports 23791 to 23793 of loopback.
 # BINARIES is the directory of raftd and raftctl.
 set -euo pipefail
 
 binaries=${BINARIES:-.build/release}
 writes=${WRITES:-200}
 directory=$(mktemp -d "${TMPDIR:-/tmp}/raft-demo.XXXXXX")
-declare -A process=()
+declare -A process=() page=()
 started_at=$(date +%s%N)
 
 say() { printf '\n== %s\n' "$*"; }
@@ -85,6 +86,7 @@ leader_among() {
 }
 
 say "Start three nodes in $directory, with Unix sockets and LMDB"
+port=9464
 for id in 1 2 3; do
     cat >"$directory/$id.yaml" <<YAML
 cluster: demo
@@ -96,6 +98,11 @@ machine: { module: keyvalue }
 tracing: { sink: stderr, level: info }
 YAML
     if uses_etcd; then echo "gateways: { etcd: { listen: [\"tcp:127.0.0.1:2379$id\"] } }" >>"$directory/$id.yaml"; fi
+    if [ "${KEEP:-0}" = 1 ]; then
+        while (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do port=$((port + 1)); done
+        page[$id]=127.0.0.1:$((port++))
+        echo "metrics: { listen: [\"tcp:${page[$id]}\"] }" >>"$directory/$id.yaml"
+    fi
     "$binaries/raftd" check --config "$directory/$id.yaml" >/dev/null
     start "$id"
 done
@@ -182,5 +189,7 @@ if [ "${KEEP:-0}" = 1 ]; then
     echo "export RAFTCTL_ENDPOINTS=$RAFTCTL_ENDPOINTS"
     echo "$binaries/raftctl status"
     if uses_etcd; then echo "export ETCDCTL_ENDPOINTS=127.0.0.1:23791,127.0.0.1:23792,127.0.0.1:23793"; fi
+    echo "To see it in a browser: http://${page[1]}/ (or node 2: http://${page[2]}/, node 3: http://${page[3]}/)"
+    echo "To see it fail over: kill ${process[$leader]}, which is the leader, node $leader"
     echo "To stop it: kill ${process[*]}; rm -rf $directory"
 fi
