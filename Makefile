@@ -50,7 +50,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
 	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
-	test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
+	check-page test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
 # uses it too, through etcd's API.
@@ -159,7 +159,7 @@ raft-check: switches
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging
+	check-packaging check-page
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, and work.
 check-static: static
@@ -178,6 +178,10 @@ check-etcd: $(CHECKED)
 # some: see the script.
 check-packaging: $(CHECKED)
 	@scripts/packaging/check.sh $(PARTS)
+
+# Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
+check-page: $(CHECKED)
+	@scripts/page/check.py .build/page
 
 # The traits that no other build has: fewer levels of events, and no journald.
 check-traits: trace-levels
