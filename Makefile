@@ -72,7 +72,7 @@ test: deps
 # The tests of what stands behind heavy traits. Continues in the folder of `make test`.
 test-plugins: deps
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
-	@SWIFT_RAFT_ONLY="raft-bench $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(PLUGIN_TESTS))" \
+	@SWIFT_RAFT_ONLY="raft-bench CounterExample NotesExample $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(PLUGIN_TESTS))" \
 		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
 	@tests=$$(scripts/find-tests.sh names $(PLUGIN_TESTS)) && \
 		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"

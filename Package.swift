@@ -138,6 +138,7 @@ let development: [Target] = [
 
     // The code of the README and of the guides.
     example("CounterExample", ["RaftCore", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Counter"),
+    example("NotesExample", ["RaftSQLite", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Notes"),
     example("CounterDaemon", ["RaftDaemon"], in: "Examples/CounterDaemon"),
     example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
     exampleModule(

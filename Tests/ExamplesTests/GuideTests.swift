@@ -45,7 +45,7 @@ struct GuideTests {
 
     @Test("Embedding shows the code of the examples")
     func embedding() throws {
-        let others = try ["Counter/Counter", "Servers/Package", "Servers/SeatsTests/SeatsTests"].map {
+        let others = try ["Counter/main", "Servers/Package", "Servers/SeatsTests/SeatsTests"].map {
             try Article("Examples/\($0).swift")
         }
         try check("RaftCore/Documentation.docc/Embedding", has: 11, from: try seats() + others)

@@ -1,25 +1,59 @@
 import Foundation
+import RaftProcesses
+import TestHelpers
 import Testing
 
-@Suite("The README")
+@Suite("The README", .timeLimit(.minutes(2)))
 struct ReadmeTests {
     private static let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .deletingLastPathComponent()
 
-    @Test("Its example is compiled, and has at most 20 lines")
-    func example() throws {
-        let readme = try String(contentsOf: Self.root.appendingPathComponent("README.md"), encoding: .utf8)
-        let example = try String(
-            contentsOf: Self.root.appendingPathComponent("Examples/Counter/Counter.swift"), encoding: .utf8)
-        #expect(readme.contains("```swift\n\(example)```"))
+    private func text(of path: String) throws -> String {
+        try String(contentsOf: Self.root.appendingPathComponent(path), encoding: .utf8)
+    }
+
+    /// Runs an example twice in one new folder, and returns all that it has printed.
+    private func runTwice(_ program: String) async throws -> String {
+        let directory = try TemporaryDirectory()
+        let (output, errors) = (directory.path + "/output", directory.path + "/errors")
+        for _ in 1...2 {
+            let process = try ChildProcess(
+                ["env", "-C", directory.path, programPath(program)], output: output, errors: errors)
+            defer { process.kill() }
+            #expect(try await process.waitForExit() == 0, "\(contents(of: errors))")
+        }
+        return withExtendedLifetime(directory) { contents(of: output) }
+    }
+
+    @Test("Its examples are compiled, and have at most 20 lines", arguments: ["Counter", "Notes"])
+    func example(name: String) throws {
+        var example = try text(of: "Examples/\(name)/main.swift")
+        if let part = example.firstMatch(of: #/(?s)^#if \w+\n    (.*?)#else/#) {
+            example = part.1.replacingOccurrences(of: "\n    ", with: "\n")
+        }
+        #expect(try text(of: "README.md").contains("```swift\n\(example)```"))
         #expect(example.split(separator: "\n").count <= 20)
     }
 
+    @Test("The counter prints what it says, and keeps its state")
+    func counter() async throws {
+        let first = "proposed 5: total 5, read back 5"
+        #expect(try text(of: "README.md").contains("`swift run CounterExample` prints `\(first)`"))
+        #expect(try await runTwice("CounterExample") == "\(first)\nproposed 5: total 10, read back 10\n")
+    }
+
+    #if SQLite
+        @Test("The example with SQLite prints what it says, and keeps its state")
+        func notes() async throws {
+            let (first, second) = (#"["hello"]"#, #"["hello", "hello"]"#)
+            #expect(try text(of: "README.md").contains("SQLite NotesExample` prints `\(first)`"))
+            #expect(try await runTwice("NotesExample") == "\(first)\n\(second)\n")
+        }
+    #endif
+
     @Test("The settings for one node in the tutorial are accepted by the program")
     func node() async throws {
-        let guide = try String(
-            contentsOf: Self.root.appendingPathComponent("Sources/RaftDaemon/Documentation.docc/FirstCluster.md"),
-            encoding: .utf8)
+        let guide = try text(of: "Sources/RaftDaemon/Documentation.docc/FirstCluster.md")
         let start = try #require(guide.range(of: "<<'YAML'\n")).upperBound
         let end = try #require(guide.range(of: "\nYAML\n")).lowerBound
         let file = FileManager.default.temporaryDirectory.appendingPathComponent(
