@@ -38,13 +38,13 @@ enum MemberChange {
     /// Shows on a terminal how far a node has caught up, until the task is cancelled.
     private static func watch(_ node: NodeID?, _ global: GlobalOptions) async {
         let progress = ProgressLine()
-        guard let node, progress.isVisible, let survey = try? Survey(global), let endpoints = try? global.endpoints()
-        else { return }
+        guard let node, progress.isVisible, let client = try? global.client(followsLeader: false) else { return }
         defer { progress.clear() }
         while (try? await Task.sleep(for: .milliseconds(500))) != nil {
-            let report = await survey.persistentReport(on: endpoints, timeout: .seconds(1), findsLeader: true)
-            progress.show(catchUpOf: node, leader: report.leader)
+            // Every member has the leader's status, so this also works through a relay.
+            progress.show(catchUpOf: node, leader: try? await client.clusterView().leader?.status)
         }
+        await client.close()
     }
 
     private static func role(_ record: Membership.Record, _ membership: Membership) -> String {
