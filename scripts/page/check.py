@@ -89,6 +89,9 @@ def check_healthy(cluster):
                     rf"{role} ready \d+ [\d,]+ [\d,]+ [\d.]+.iB [\d.]+.iB$")
     expect_text("there is no problem", "#problems", "^$")
     expect_text("throughput has values", "#throughput .legend", r"writes [1-9][\d,]+ reads [1-9]")
+    expect_script("a relayed read counts once, so there are four for ten writes", """{
+        const sum = column => view.cluster.history[column].reduce((total, value) => total + value, 0);
+        sum("writes") > 1000 && Math.abs(sum("reads") / sum("writes") - 0.4) < 0.1 }""")
     expect_text("latency has values", "#latency .legend", r"median [\d.]+ 99th percentile [\d.]+")
     expect_script("all four lines are drawn", f"""[...document.querySelectorAll(".plot .series")]
         .filter(line => line.getAttribute("d").split("L").length > {90 if options.readme else 10}).length""", 4, 180)
@@ -158,6 +161,7 @@ def check_lost_quorum(cluster, viewer):
     expect_text("the quorum is lost", "#headline", "is unavailable.* quorum is lost")
     expect_text("that is the first problem", "#problems li:first-child", "no majority.* Copy$")
     expect_text("no member leads", "#members", "^(?!.*(?<!no )leader).*no leader")
+    expect_text("reads that fail are not throughput", "#throughput .legend", "^writes – reads 0$")
     expect_text("one voter is left", "#voters", "1 of 3")
     save_pictures("lost-quorum")
 

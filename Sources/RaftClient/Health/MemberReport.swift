@@ -34,7 +34,7 @@ package struct MemberReport: Hashable, Sendable {
     package var usedBytes: UInt64?
     /// The free space of the file system of that directory.
     package var freeBytes: UInt64?
-    /// The number of reads since its start.
+    /// The number of reads since its start, without those that failed.
     package var reads: UInt64 = 0
     /// The number of snapshots that it has installed since its start.
     package var installedSnapshots: UInt64 = 0

@@ -255,7 +255,9 @@ package final class HealthMonitor: Sendable {
         }
         report.snapshot = state == .snapshot ? vitals.snapshot : nil
         (report.usedBytes, report.freeBytes) = disk?.bytes ?? (nil, nil)
-        report.reads = reads.linearizable &+ reads.lease &+ reads.follower &+ reads.bounded &+ reads.stale
+        // A read that is relayed to the leader counts as failed here.
+        let asked = reads.linearizable &+ reads.lease &+ reads.follower &+ reads.bounded &+ reads.stale
+        report.reads = asked - min(asked, reads.failed)
         report.installedSnapshots = metrics.snapshots.installed
         if metrics.status.role == .leader { report.commitTimes = metrics.proposeToCommit.counts }
         return report
