@@ -65,6 +65,10 @@ struct DiagnosisTests {
             Case("a full follower", three.full(3), is: "degraded 0 diskFull:3"),
             Case("a full leader", three.full(1), is: "unavailable diskFull:1"),
             Case("a full disk and a lost node", three.killing(2).full(3), is: "unavailable diskFull:3 unreachable:2"),
+            Case("a disk hangs", three.stalled(3), is: "degraded 0 diskStalled:3"),
+            Case("both followers hang", three.stalled(2).stalled(3), is: "unavailable diskStalled:2 diskStalled:3"),
+            Case(
+                "a leader of two hangs", try SampleCluster(voters: [1, 2]).stalled(1), is: "unavailable diskStalled:1"),
             Case("little space", three.with(2) { $0?.freeBytes = 1 << 20 }, is: "degraded 1 diskLow:2"),
             Case("another state", three.with(2) { $0?.stateDiffers = true }, is: "degraded 1 stateDiffers:2"),
             Case("a node stops", three.with(2) { $0?.state = .stopped }, is: "degraded 0 stopped:2"),
@@ -163,6 +167,7 @@ struct DiagnosisTests {
         (report.hasCommittedInTerm, report.stateDiffers, report.lost) = (false, true, [2: .seconds(4), 7: .zero])
         report.snapshot = RaftStatus.Transfer(index: 1, bytes: 3, acknowledgedBytes: 2)
         (report.usedBytes, report.reads, report.installedSnapshots, report.commitTimes) = (4, 5, 6, [7, 8])
+        report.isDiskStalled = true
         let view = ClusterView(own: report, others: [MemberReport(Samples.status, state: .ready)])
         #expect(try ClusterView(decoding: view.encode()) == view)
         let bytes = report.encode()

@@ -6,7 +6,7 @@ extension Diagnosis {
     package struct Problem: Hashable, Sendable {
         package enum Kind: String, Sendable {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
-            case stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
+            case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
         }
 
         /// The urgency of a problem, the highest first.
@@ -97,6 +97,12 @@ extension Diagnosis {
             add(
                 .diskLow, .warning, saying: "the disk of node \(id) has only \(Self.text(bytes: free)) free",
                 advice: "free some space outside its data directory, or shorten its log", run: compact)
+        }
+        if report.isDiskStalled {
+            add(
+                .diskStalled, .critical, saying: "node \(id) cannot store entries, because its disk hangs",
+                advice: "check the disk on its host; the node resumes by itself when the write ends",
+                run: "journalctl --dmesg --pager-end")
         }
         if report.stateDiffers {
             add(

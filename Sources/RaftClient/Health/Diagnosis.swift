@@ -31,7 +31,10 @@ package struct Diagnosis: Sendable {
         let hasLostData: Bool
 
         /// Whether it helps to commit entries, now or when it has caught up.
-        var stores: Bool { silence == nil && state != .stopped && report?.status.isDiskFull != true && !hasLostData }
+        var stores: Bool {
+            if let report, report.status.isDiskFull || report.isDiskStalled { return false }
+            return silence == nil && state != .stopped && !hasLostData
+        }
     }
 
     package private(set) var level = Level.unavailable

@@ -6,7 +6,7 @@ package enum MemberState: String, Sendable {
     case ready
     /// The node shuts down, or has stopped after an error.
     case stopped
-    case halted, diskFull
+    case halted, diskFull, diskStalled
     /// The node receives or installs the leader's snapshot.
     case snapshot
     case notMember, noLeader
@@ -26,6 +26,8 @@ package struct MemberReport: Hashable, Sendable {
     package var hasCommittedInTerm = true
     /// Whether the last `raftctl verify` found that the member's state differs.
     package var stateDiffers = false
+    /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
+    package var isDiskStalled = false
     /// The members that it has lost contact with, and the time since their last message.
     package var lost: [NodeID: Duration] = [:]
     /// The snapshot that it receives or installs.
@@ -50,7 +52,8 @@ package struct MemberReport: Hashable, Sendable {
         var writer = ByteWriter(capacity: 1024)
         writer.writeBlock(status.encode())
         writer.writeString(state.rawValue)
-        writer.write(UInt8((hasCommittedInTerm ? 1 : 0) | (stateDiffers ? 2 : 0) | (snapshot == nil ? 0 : 4)))
+        let flags = [hasCommittedInTerm, stateDiffers, snapshot != nil, isDiskStalled]
+        writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let snapshot {
             for number in [snapshot.index.rawValue, snapshot.bytes, snapshot.acknowledgedBytes] { writer.write(number) }
         }
@@ -74,6 +77,7 @@ package struct MemberReport: Hashable, Sendable {
         let flags: UInt8 = try reader.read()
         hasCommittedInTerm = flags & 1 != 0
         stateDiffers = flags & 2 != 0
+        isDiskStalled = flags & 8 != 0
         if flags & 4 != 0 {
             snapshot = RaftStatus.Transfer(
                 index: LogIndex(try reader.readBounded()), bytes: try reader.read(),

@@ -6,6 +6,8 @@ package struct NodeVitals: Sendable {
     package let metrics: RaftMetrics
     /// Whether an entry of the present term is committed. Before that, a leader's commit index may be too low (§8).
     package let hasCommittedInTerm: Bool
+    /// Whether the oldest pending write takes too long (rule D5).
+    package let isDiskStalled: Bool
     /// The commit index in the leader's last request; zero if there was none for some time.
     package let leaderCommit: LogIndex
     /// The leader's snapshot that this node receives or installs.
@@ -18,6 +20,7 @@ package struct NodeVitals: Sendable {
     init(_ metrics: RaftMetrics, _ engine: RaftEngine, on host: NodeHost, at now: Instant) {
         self.metrics = metrics
         hasCommittedInTerm = engine.log.terms.term(at: engine.commitIndex) == engine.term
+        isDiskStalled = engine.isDiskStalled()
         leaderCommit = engine.times.leaderCommit
         let installing = engine.snapshots.installing?.snapshot
         snapshot = (installing ?? engine.snapshots.receiving?.snapshot).map {

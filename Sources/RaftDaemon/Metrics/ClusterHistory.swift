@@ -140,6 +140,7 @@ extension Diagnosis.Problem {
         case .stopped: "node \(node) runs again"
         case .halted: "the state machine of node \(node) works again"
         case .diskFull, .diskLow: "the disk of node \(node) has more space"
+        case .diskStalled: "the disk of node \(node) works again"
         case .stateDiffers: "the state of node \(node) is no longer known to differ"
         case .lostData: "node \(node) takes part again"
         case .lagging: "node \(node) has caught up"

@@ -128,7 +128,7 @@ extension OperatorPage {
           if (state === "unknown") return ["notice", "no report"];
           if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * snapshot.receivedBytes / snapshot.bytes)}%`];
           const words = state.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`);
-          return [["stopped", "halted", "diskFull"].includes(state) ? "critical" : "warning", words];
+          return [["stopped", "halted", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
         }
 
         function showMembers({ members, leader, health }) {

@@ -237,7 +237,8 @@ package final class HealthMonitor: Sendable {
         let status = vitals.metrics.status
         var sample = Readiness.Sample(
             status: status, committed: status.commitIndex, isConfirmed: vitals.hasCommittedInTerm,
-            snapshot: vitals.snapshot, isStopping: shared.withLock { $0.isStopping })
+            snapshot: vitals.snapshot, isDiskStalled: vitals.isDiskStalled,
+            isStopping: shared.withLock { $0.isStopping })
         guard status.role != .leader else { return sample }
         let confirmed = leader.flatMap { $0.hasCommittedInTerm && $0.status.term == status.term ? $0.status : nil }
         sample.committed = max(status.commitIndex, confirmed?.commitIndex ?? vitals.leaderCommit)
@@ -249,6 +250,7 @@ package final class HealthMonitor: Sendable {
         let (metrics, reads) = (vitals.metrics, vitals.metrics.reads)
         var report = MemberReport(metrics.status, state: state)
         report.hasCommittedInTerm = vitals.hasCommittedInTerm
+        report.isDiskStalled = vitals.isDiskStalled
         report.stateDiffers = metrics.stateDiffers
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {
             report.lost[id] = time

@@ -16,6 +16,7 @@ struct Readiness {
         /// Whether the leader has confirmed that index. Heartbeats do not tell a node how far it is behind.
         var isConfirmed: Bool
         var snapshot: RaftStatus.Transfer?
+        var isDiskStalled = false
         var isStopping = false
     }
 
@@ -72,6 +73,8 @@ struct Readiness {
             return (.halted, "the state machine of \(node) has halted before entry \(halt.index)")
         }
         if status.isDiskFull { return (.diskFull, "the disk of \(node) is full") }
+        // Nothing may be committed then, so that the node does not look behind.
+        if sample.isDiskStalled { return (.diskStalled, "the disk of \(node) hangs") }
         if let snapshot = sample.snapshot, snapshot.index > status.appliedIndex, status.leader != nil {
             let (received, size) = (snapshot.acknowledgedBytes, snapshot.bytes)
             return (.snapshot, "\(node) receives a snapshot: \(received) of \(size) bytes")

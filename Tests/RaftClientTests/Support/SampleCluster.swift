@@ -66,6 +66,13 @@ struct SampleCluster: Sendable {
         }
     }
 
+    func stalled(_ id: NodeID) -> Self {
+        with(id) { report in
+            report?.state = .diskStalled
+            report?.isDiskStalled = true
+        }
+    }
+
     /// Returns the view of the node with the lowest id, or of another one.
     func view(of id: NodeID? = nil) -> ClusterView {
         var others = reports.values.sorted { $0.status.node < $1.status.node }
