@@ -163,7 +163,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: raft }
 ---
-# Only members reach the port for members. The other ports are open to all who have a certificate.
+# Only members reach the port for members. The port for clients is open to all who have a certificate.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: { name: raft }
@@ -176,4 +176,9 @@ spec:
       from:
         - podSelector:
             matchLabels: { app.kubernetes.io/name: raft }
-    - ports: [{ port: 7200 }, { port: 9464 }]
+    - ports: [{ port: 7200 }]
+    # A flood of connections to this port can make probes fail, even without a certificate. The kubelet is always let in.
+    - ports: [{ port: 9464 }]
+      from:
+        - namespaceSelector:
+            matchLabels: { kubernetes.io/metadata.name: monitoring }
