@@ -119,6 +119,24 @@ struct DiagnosisTests {
         #expect(words.joined(separator: " ") == test.expected)
     }
 
+    private static func commands() throws -> [Case] {
+        let five = try SampleCluster(voters: [1, 2, 3, 4, 5], learners: [6], witnesses: [5])
+        return [
+            Case(
+                "a witness and a node without data are not survivors",
+                five.killing(1, 2).with(3) { $0?.status.member.incarnation = 9 }, from: 5,
+                is: "raftd recover --config FILE --survivor 4 --survivor 6"),
+            Case(
+                "only a witness is left", try SampleCluster(witnesses: [3]).killing(1, 2),
+                is: "raftctl --endpoint ADDRESS_OF_ANOTHER_NODE status"),
+        ]
+    }
+
+    @Test("The command for the worst problem does no harm", arguments: try commands())
+    func command(_ test: Case) {
+        #expect(Diagnosis(test.view).problems.first?.command == test.expected)
+    }
+
     @Test("raftctl prints the headline, each problem with its command, and all members")
     func text() throws {
         let cluster = try SampleCluster(learners: [4]).killing(3).behind(4, .snapshot)

@@ -187,13 +187,21 @@ extension Diagnosis.Problem {
         kind: .noLeader, severity: .critical, node: nil, message: "a majority of the voters runs, but none leads",
         advice: "wait for the election; if it does not end, the logs of the nodes say why", command: watch)
 
-    static func noQuorum(missing: [NodeID], survivor: NodeID) -> Self {
-        Self(
+    /// - Parameter survivors: The reachable members from which a cluster can be recovered.
+    static func noQuorum(missing: [NodeID], survivors: [NodeID]) -> Self {
+        let advice =
+            "ask another member first, because this node may only be cut off. Then start the missing nodes; waiting "
+            + "loses no write. Only if they are lost for ever, follow “When the quorum is lost” in the guide "
+            + "“Emergencies”. "
+        let recover = "raftd recover --config FILE" + survivors.map { " --survivor \($0)" }.joined()
+        let (step, command) =
+            survivors.isEmpty
+            ? ("No member that this node reaches has the data", "raftctl --endpoint ADDRESS_OF_ANOTHER_NODE status")
+            : ("On a stopped survivor, this shows what would be lost", recover)
+        return Self(
             kind: .noQuorum, severity: .critical, node: nil,
             message: "there is no majority without node\(missing.count == 1 ? "" : "s") \(Diagnosis.list(missing))",
-            advice: "start the missing nodes; waiting loses no write. Only if they are lost for ever, follow “When the "
-                + "quorum is lost” in the guide “Emergencies”. On a stopped node, this shows what would be lost",
-            command: "raftd recover --config FILE --survivor \(survivor)")
+            advice: advice + step, command: command)
     }
 
     static func notMember(_ status: RaftStatus) -> Self {

@@ -136,7 +136,8 @@ package struct Diagnosis: Sendable {
     private var outage: (reason: String, problem: Problem?)? {
         guard hasQuorum else {
             let missing = members.filter { $0.votes && ($0.silence != nil || $0.hasLostData) }.map(\.id)
-            return ("the quorum is lost", .noQuorum(missing: missing, survivor: view.own.status.node))
+            let survivors = members.filter { $0.silence == nil && !$0.hasLostData && !$0.record.isWitness }.map(\.id)
+            return ("the quorum is lost", .noQuorum(missing: missing, survivors: survivors))
         }
         guard let leader else { return ("no node leads", .noLeader) }
         let status = view.leader?.status
