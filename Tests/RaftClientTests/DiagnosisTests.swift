@@ -129,6 +129,7 @@ struct DiagnosisTests {
             Case(
                 "only a witness is left", try SampleCluster(witnesses: [3]).killing(1, 2),
                 is: "raftctl --endpoint ADDRESS_OF_ANOTHER_NODE status"),
+            Case("little space", five.with(2) { $0?.freeBytes = 1 << 20 }, is: "df -h"),
         ]
     }
 

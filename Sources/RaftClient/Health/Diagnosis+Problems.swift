@@ -94,9 +94,10 @@ extension Diagnosis {
                 advice: "free some space outside its data directory, or shorten its log; it resumes by itself",
                 run: compact)
         } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {
+            // Not `compact`: it first writes a snapshot, which can fill the disk.
             add(
                 .diskLow, .warning, saying: "the disk of node \(id) has only \(Self.text(bytes: free)) free",
-                advice: "free some space outside its data directory, or shorten its log", run: compact)
+                advice: "grow its volume, or free some space outside its data directory", run: "df -h")
         }
         if report.isDiskStalled {
             add(
