@@ -87,7 +87,12 @@ struct DiagnosisTests {
     private static func views() throws -> [Case] {
         let three = try SampleCluster()
         let withoutThird = three.with(3) { $0 = nil }
+        func third(_ state: String) -> SampleCluster {
+            withoutThird.with(1) { $0?.status.peers = [RaftStatus.Peer(id: 3, matchIndex: 100, state: state)] }
+        }
         return [
+            Case("a voter without reports keeps up", third("replicate"), is: "healthy 1 noReport:3"),
+            Case("a voter without reports gets a snapshot", third("snapshot"), is: "healthy 0 noReport:3"),
             Case(
                 "only the leader misses a node", three.with(1) { $0?.lost[3] = .seconds(5) }, from: 2,
                 is: "degraded 0 unreachable:3"),

@@ -29,6 +29,8 @@ package struct Diagnosis: Sendable {
         package let lag: Int?
         /// Whether it lacks data that it had acknowledged, so that it does not count for a quorum (rule M10).
         let hasLostData: Bool
+        /// Whether the leader says that it does not get entries as they come.
+        let isBehindLeader: Bool
 
         /// Whether it helps to commit entries, now or when it has caught up.
         var stores: Bool {
@@ -107,7 +109,8 @@ package struct Diagnosis: Sendable {
         return Row(
             record: record, role: role, votes: votes, state: state, silence: silence, report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
-            hasLostData: peer?.state == "suspect" || report.map { $0.status.member != record.member } == true)
+            hasLostData: peer?.state == "suspect" || report.map { $0.status.member != record.member } == true,
+            isBehindLeader: peer.map { $0.state != "replicate" || $0.snapshot != nil } ?? false)
     }
 
     // MARK: Quorums
@@ -125,7 +128,9 @@ package struct Diagnosis: Sendable {
     /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it.
     /// One voter must be left that can lead, which a witness and a node with a halted state machine cannot.
     private var tolerance: Int {
-        let isCurrent: (Row) -> Bool = { $0.stores && [.ready, .unknown, .halted].contains($0.state) }
+        func isCurrent(_ row: Row) -> Bool {
+            row.stores && (row.state == .unknown ? !row.isBehindLeader : [.ready, .halted].contains(row.state))
+        }
         let successors = members.count {
             isCurrent($0) && $0.state != .halted && !$0.record.isWitness && membership.voters.contains($0.id)
         }
