@@ -143,6 +143,13 @@ struct DiagnosisTests {
         #expect(Diagnosis(test.view).problems.first?.command == test.expected)
     }
 
+    @Test("A learner that once lost its data may be meant to stay a learner")
+    func learner() throws {
+        let problem = try #require(Diagnosis(try SampleCluster(learners: [4], returned: [4]).view()).problems.first)
+        #expect(problem.message == "node 4 is a learner, and once returned without its data")
+        #expect(problem.severity == .notice && problem.advice.hasPrefix("if it should vote"))
+    }
+
     @Test("raftctl prints the headline, each problem with its command, and all members")
     func text() throws {
         let cluster = try SampleCluster(learners: [4]).killing(3).behind(4, .snapshot)

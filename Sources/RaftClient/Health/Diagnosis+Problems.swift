@@ -58,8 +58,8 @@ extension Diagnosis {
             // With an odd number of voters, the learner is probably meant to stay one.
             add(
                 .lostData, membership.voters.count.isMultiple(of: 2) ? .warning : .notice,
-                saying: "node \(id) has returned without its data, and does not vote",
-                advice: "check its disk, and then let it vote again", run: "raftctl member promote \(id)")
+                saying: "node \(id) is a learner, and once returned without its data",
+                advice: "if it should vote, check its disk, and then promote it", run: "raftctl member promote \(id)")
         }
         if let observer = view.reports.first(where: { $0.status.unreachableMembers.contains(id) }) {
             add(
