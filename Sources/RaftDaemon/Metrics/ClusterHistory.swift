@@ -74,12 +74,15 @@ struct ClusterHistory {
         }
         open = problems + hidden
 
-        let status = diagnosis.authority.status
-        if let leader = diagnosis.leader, status.term > ledTerm {
+        // Only numbers that this node has reached count, so that a wrong one does not hide all later events (rule N6).
+        let (status, own) = (diagnosis.authority.status, view.own.status)
+        if let leader = diagnosis.leader, status.term > ledTerm, status.term <= own.term {
             ledTerm = status.term
             add("election", "node \(leader) leads in term \(status.term)", of: leader)
         }
-        if status.isMembershipCommitted, !status.membership.isJoint, status.membershipID.index > membershipIndex {
+        if status.isMembershipCommitted, !status.membership.isJoint, status.membershipID.index > membershipIndex,
+            status.membershipID.index <= own.membershipID.index
+        {
             membershipIndex = status.membershipID.index
             add("membership", "the members are: \(status.membership.summary)", of: nil)
         }

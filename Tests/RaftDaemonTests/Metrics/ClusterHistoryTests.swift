@@ -82,6 +82,20 @@ struct ClusterHistoryTests {
         #expect(cluster.look() == ["node 1 has installed a snapshot"])
     }
 
+    @Test("One report with a wrong term and index does not hide later events (N6)")
+    func wrongReport() throws {
+        var cluster = try Cluster()
+        cluster.look()
+        let honest = cluster.reports[0]
+        cluster.reports[0].status.term = 1_000_000
+        cluster.reports[0].status.membershipID = LogID(term: 1, index: 1_000_000)
+        #expect(cluster.look() == [])
+        cluster.reports[0] = honest
+        cluster.elect(2)
+        for at in cluster.reports.indices { cluster.reports[at].status.membershipID = LogID(term: 2, index: 5) }
+        #expect(cluster.look() == ["node 3 leads in term 2", "the members are: voters 1, 2, 3"])
+    }
+
     @Test("It keeps only the latest samples and events")
     func bounds() throws {
         var cluster = try Cluster()
