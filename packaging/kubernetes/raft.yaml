@@ -105,13 +105,7 @@ spec:
             - { name: members, containerPort: 7100 }
             - { name: clients, containerPort: 7200 }
             - { name: metrics, containerPort: 9464 }
-          # A node verifies its data before it listens. It may take an hour for that.
-          startupProbe:
-            httpGet: { scheme: HTTPS, port: metrics, path: /livez }
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 1800
-          # Never /readyz: a restart does not bring a quorum back.
+          # Never /readyz: a restart does not bring a quorum back. /livez passes while a node starts, so no startup probe is needed.
           livenessProbe:
             httpGet: { scheme: HTTPS, port: metrics, path: /livez }
             periodSeconds: 10

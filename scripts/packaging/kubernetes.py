@@ -197,7 +197,7 @@ run("kubectl", "apply", "--validate=strict", "--warnings-as-errors", "--filename
 check("the commands of the guide work, and the pods meet the security standard 'restricted'", True)
 
 eventually("a node alone is alive, but not ready", lambda: not ready_pods(held=PODS[1:]) and "raft-1" in running
-           and [passes("raft-1", kind) for kind in ["startup", "liveness", "readiness"]] == [True, True, False])
+           and [passes("raft-1", kind) for kind in ["liveness", "readiness"]] == [True, False])
 eventually("three pods are ready", lambda: ready_pods() == PODS)
 running["raft-1"].raftctl("put", "first", "one")
 check("raftctl works in each pod", all(running[name].raftctl("get", "first").strip() == "one" for name in PODS))
