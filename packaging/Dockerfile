@@ -14,7 +14,7 @@ RUN --mount=type=cache,target=/source/.build,sharing=locked \
     && strip --strip-debug /programs/*
 
 FROM ubuntu:24.04
-# The health check of Compose and the readiness probe of Kubernetes use curl.
+# The health check of Compose uses curl.
 RUN apt-get update && apt-get install --yes --no-install-recommends curl liblmdb0 libsqlite3-0 libsystemd0 \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 -m 700 /data

@@ -91,6 +91,15 @@ struct ReadinessTests {
         #expect(node.run(seconds: 8, committing: 10, applying: 10) == "++++++++")
     }
 
+    @Test("A learner is ready, but not as a voter")
+    func voter() throws {
+        var node = try Follower()
+        #expect(node.run() == "+" && node.readiness.voterProbe == node.readiness.probe)
+        node.sample.status.membership = try Membership(members: node.sample.status.membership.members, voters: [1])
+        #expect(node.run() == "+")
+        #expect(node.readiness.voterProbe == RaftProbe(isPassing: false, reason: "node 2 does not vote"))
+    }
+
     @Test("Each obstacle has its reason, and a witness or a learner is ready like a follower")
     func reasons() throws {
         func reason(_ change: (inout Readiness.Sample) -> Void) throws -> String {

@@ -111,14 +111,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A node that has lost its volume returns without a vote. /readyz calls such a learner ready, but updates and evictions
-          # must wait until it votes again. An election is shorter than three failures.
+          # A node that has lost its volume returns without a vote. Updates and evictions must wait until it votes again.
+          # An election is shorter than three failures.
           readinessProbe:
-            exec:
-              command:
-                - bash
-                - -c
-                - set -o pipefail; curl -sSk --fail-with-body --noproxy '*' https://127.0.0.1:9464/readyz | sed /learner/q1
+            httpGet: { scheme: HTTPS, port: metrics, path: "/readyz?voter" }
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 3

@@ -123,8 +123,6 @@ def passes(name, kind):
     running[name].require_running()
     container = running[name].pod["spec"]["containers"][0]
     probe = container[kind + "Probe"]
-    if "exec" in probe:
-        return running[name].execute("timeout", probe["timeoutSeconds"], *probe["exec"]["command"]).returncode == 0
     request = probe["httpGet"]
     port = next(port["containerPort"] for port in container["ports"] if port["name"] == request["port"])
     try:

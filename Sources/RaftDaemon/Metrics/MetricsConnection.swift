@@ -87,7 +87,10 @@ final class MetricsConnection: ChannelInboundHandler {
             return answer(.methodNotAllowed, "use GET\n")
         }
         if path == "/livez" { return answer(hub.source?.liveness() ?? .starting(isPassing: true)) }
-        if path == "/readyz" { return answer(hub.source?.readiness() ?? .starting(isPassing: false)) }
+        if path == "/readyz" {
+            let asVoter = request.uri.drop { $0 != "?" }.dropFirst().split(separator: "&").contains { $0 == "voter" }
+            return answer(hub.source?.readiness(asVoter) ?? .starting(isPassing: false))
+        }
         if let objection {
             hub.refused(objection)
             return answer(.forbidden, objection + "\n")

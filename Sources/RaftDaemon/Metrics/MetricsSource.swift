@@ -6,7 +6,7 @@ import RaftTLS
 /// The node behind a metrics server. No function blocks.
 struct MetricsSource: Sendable {
     var liveness: @Sendable () -> RaftProbe
-    var readiness: @Sendable () -> RaftProbe
+    var readiness: @Sendable (_ asVoter: Bool) -> RaftProbe
     /// Collects the node's metrics, and calls back on any thread.
     var metrics: @Sendable (@escaping @Sendable (MetricReport) -> Void) -> Void
     /// Returns the data of the page; nil if the node has none that is recent.
@@ -20,7 +20,7 @@ extension MetricsSource {
         let document = ClusterDocument()
         service.metrics.health.observe { document.record($0) }
         self.init(
-            liveness: { service.liveness }, readiness: { service.readiness },
+            liveness: { service.liveness }, readiness: { service.metrics.health.readiness(asVoter: $0) },
             metrics: { service.metrics.reports.get($0) }, cluster: { document.text },
             objection: { raft.objection(toClient: $0) })
     }

@@ -26,7 +26,8 @@ package final class HealthMonitor: Sendable {
     /// The state that other threads use too.
     private struct Shared {
         var inbox = Inbox()
-        var probe = Readiness().probe
+        /// A copy of that of the monitor's thread.
+        var readiness = Readiness()
         /// The time at which the driver was asked for a look; nil if it has answered.
         var lookingSince: Duration?
         var observer: (@Sendable (ClusterView) -> Void)?
@@ -95,10 +96,13 @@ package final class HealthMonitor: Sendable {
 
     // MARK: Any thread
 
-    package var readiness: RaftProbe {
-        let (probe, isStopping) = shared.withLock { ($0.probe, $0.isStopping) }
+    package var readiness: RaftProbe { readiness(asVoter: false) }
+
+    /// - Parameter asVoter: Whether a node that does not vote fails the probe.
+    package func readiness(asVoter: Bool) -> RaftProbe {
+        let (latest, isStopping) = shared.withLock { ($0.readiness, $0.isStopping) }
         if isStopping { return RaftProbe(isPassing: false, reason: "the node is shutting down") }
-        return failure(afterStall: Self.stall.ready) ?? probe
+        return failure(afterStall: Self.stall.ready) ?? (asVoter ? latest.voterProbe : latest.probe)
     }
 
     package var liveness: RaftProbe {
@@ -198,7 +202,7 @@ package final class HealthMonitor: Sendable {
         let status = vitals.metrics.status
         let leader = status.leader.flatMap { work.reports[$0.id]?.report }
         work.readiness.record(sample(vitals, leader: leader), at: now)
-        shared.withLock { $0.probe = work.readiness.probe }
+        shared.withLock { $0.readiness = work.readiness }
         let own = report(vitals, state: work.readiness.state)
         if !work.askers.isEmpty { send(own.forPeers.encode(), Array(exchange(&work.askers, with: []))) }
         switch work.phase {

@@ -25,6 +25,8 @@ struct Readiness {
 
     private(set) var state = MemberState.notMember
     private(set) var probe = RaftProbe(isPassing: false, reason: "the node is starting")
+    /// The probe that passes only if the node is ready and votes.
+    private(set) var voterProbe = RaftProbe(isPassing: false, reason: "the node is starting")
     private var isCaughtUp = false
     /// A committed entry that the node has yet to apply, and when it learned of it.
     private var goal: (index: LogIndex, since: Duration)?
@@ -46,6 +48,8 @@ struct Readiness {
         (state, reason) = judge(sample)
         if state == .snapshot { isCaughtUp = false }
         probe = RaftProbe(isPassing: state == .ready, reason: reason)
+        let lacksVote = state == .ready && !status.membership.isVoter(status.node)
+        voterProbe = lacksVote ? RaftProbe(isPassing: false, reason: "node \(status.node) does not vote") : probe
     }
 
     private mutating func follow(_ sample: Sample, at now: Duration) {

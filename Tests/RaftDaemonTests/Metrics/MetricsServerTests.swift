@@ -29,7 +29,8 @@ struct MetricsServerTests {
             report.add(.term, 7)
             let source = MetricsSource(
                 liveness: { RaftProbe(isPassing: true, reason: "runs") },
-                readiness: { RaftProbe(isPassing: false, reason: "lags") }, metrics: ask ?? { [report] in $0(report) },
+                readiness: { RaftProbe(isPassing: false, reason: $0 ? "no vote" : "lags") },
+                metrics: ask ?? { [report] in $0(report) },
                 cluster: { "{}" }, objection: { _ in nil })
             if !isStarting { server.serve(source) }
             let address = try RaftAddress(text ?? "unix:\(directory)/m.sock")
@@ -124,14 +125,15 @@ struct MetricsServerTests {
 
     @Test("Probes have their reason in the body, and a node that is starting is live but not ready")
     func probes() async throws {
-        let paths = ["/livez", "/readyz", "/cluster.json"]
+        let paths = ["/livez", "/readyz", "/readyz?voter", "/readyz?a&voter", "/cluster.json"]
         try await withServer { address in
             let answers = try paths.map { try fetch($0, at: address) }
-            #expect(answers == ["200 runs\n", "503 lags\n", "200 {}"])
+            #expect(answers == ["200 runs\n", "503 lags\n", "503 no vote\n", "503 no vote\n", "200 {}"])
         }
         try await withServer(isStarting: true) { address in
             let answers = try (paths + ["/metrics"]).map { try fetch($0, at: address) }
-            #expect(answers == [200, 503, 503, 503].map { "\($0) the node is starting, and reads its data\n" })
+            #expect(
+                answers == [200, 503, 503, 503, 503, 503].map { "\($0) the node is starting, and reads its data\n" })
         }
     }
 
