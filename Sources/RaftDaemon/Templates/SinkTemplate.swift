@@ -49,7 +49,7 @@ extension PackageTemplate {
                         sink.flush()
                     }
                     let text = try String(contentsOf: file, encoding: .utf8)
-                    #expect(text == "info raft.node.started first\\ninfo raft.node.started second line\\n")
+                    #expect(text == "info test.happened first\\ninfo test.happened second line\\n")
                 }
 
                 """,
