@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks the packages of a newcomer: makes one of each kind with `raftd new`, builds them and runs their tests; and loads the
-# manifest of the guide "Three hosts". All share what is built of this package.
+# manifests of the guides. All share what is built of this package.
 #
 # usage: scripts/check-templates.sh RAFTD --scratch-path DIRECTORY [OPTION…]    options of `swift build`; an absolute path
 set -euo pipefail
@@ -20,11 +20,13 @@ for kind in machine storage sink gateway; do
     "$program" check --config "my-$kind/node.yaml"
 done
 
-echo "-- the guide Three hosts"
-rm -rf counter
-mkdir counter
-# The manifest is the first Swift block of the page.
-awk '/^```$/ { if (inside) exit } inside { print } /^```swift$/ { inside = 1 }' \
-    "$package/Sources/RaftCore/Documentation.docc/ThreeHosts.md" >counter/Package.swift
-# Building it would compile BoringSSL.
-swift package --package-path counter dump-package >/dev/null
+for guide in Embedding ThreeHosts; do
+    echo "-- the guide $guide"
+    rm -rf "$guide"
+    mkdir "$guide"
+    # The manifest is the first Swift block of the page.
+    awk '/^```$/ { if (inside) exit } inside { print } /^```swift$/ { inside = 1 }' \
+        "$package/Sources/RaftCore/Documentation.docc/$guide.md" >"$guide/Package.swift"
+    # Building it would compile GRDB or BoringSSL.
+    swift package --package-path "$guide" dump-package >/dev/null
+done

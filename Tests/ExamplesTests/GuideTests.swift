@@ -33,7 +33,8 @@ struct GuideTests {
     private func check(_ guide: String, has count: Int, from sources: [Article]) throws {
         let examples = try Article("Sources/\(guide).md").examples
         #expect(examples.count == count)
-        for example in examples {
+        // `scripts/check-templates.sh` checks whole manifests.
+        for example in examples where !example.hasPrefix("// swift-tools-version") {
             #expect(sources.contains { $0.holds(example) }, "not compiled as it stands:\n\(example)")
         }
     }
@@ -69,11 +70,8 @@ struct GuideTests {
 
     @Test("Three hosts and the guide to the client show the code of tests")
     func hostsAndClients() throws {
-        // `scripts/check-templates.sh` checks the manifest.
-        let manifest = try #require(try Article("Sources/RaftCore/Documentation.docc/ThreeHosts.md").examples.first)
-        #expect(manifest.hasPrefix("// swift-tools-version"))
         let sources = try ["ThreeHosts", "ClientGuideTests"].map { try Article("Tests/ExamplesTests/\($0).swift") }
-        try check("RaftCore/Documentation.docc/ThreeHosts", has: 2, from: sources + [Article(text: manifest)])
+        try check("RaftCore/Documentation.docc/ThreeHosts", has: 2, from: sources)
         try check("RaftClient/Documentation.docc/UsingAClient", has: 3, from: sources)
     }
 
