@@ -158,9 +158,9 @@ if uses_etcd; then
 fi
 
 say "Restart node $old and wait until it has caught up"
+target=$(field "$leader" commitIndex)
 before=$(date +%s%N)
 start "$old"
-target=$(field "$leader" commitIndex)
 deadline=$((SECONDS + 20))
 while :; do
     applied=$(field "$old" appliedIndex)
