@@ -126,7 +126,14 @@ struct DiagnosisTests {
 
     private static func commands() throws -> [Case] {
         let five = try SampleCluster(voters: [1, 2, 3, 4, 5], learners: [6], witnesses: [5])
+        let returned = five.with(3) { report in
+            report?.status.member.incarnation = 9
+            report?.status.membershipID = LogID(term: 3, index: 50)
+        }
         return [
+            Case(
+                "the node has missed that another one returned and votes again", returned.killing(1, 2, 4), from: 6,
+                is: "raftctl --endpoint ADDRESS_OF_NODE_3 status"),
             Case(
                 "a witness and a node without data are not survivors",
                 five.killing(1, 2).with(3) { $0?.status.member.incarnation = 9 }, from: 5,

@@ -199,10 +199,21 @@ extension Diagnosis.Problem {
             survivors.isEmpty
             ? ("No member that this node reaches has the data", "raftctl --endpoint ADDRESS_OF_ANOTHER_NODE status")
             : ("On a stopped survivor, this shows what would be lost", recover)
-        return Self(
+        return noQuorum(missing: missing, advice: advice + step, command: command)
+    }
+
+    /// - Parameter node: A member that has a later configuration than the node that was asked.
+    static func noQuorum(missing: [NodeID], asking node: NodeID) -> Self {
+        noQuorum(
+            missing: missing, advice: "ask node \(node), which knows of a later change of the membership",
+            command: "raftctl --endpoint ADDRESS_OF_NODE_\(node) status")
+    }
+
+    private static func noQuorum(missing: [NodeID], advice: String, command: String) -> Self {
+        Self(
             kind: .noQuorum, severity: .critical, node: nil,
             message: "there is no majority without node\(missing.count == 1 ? "" : "s") \(Diagnosis.list(missing))",
-            advice: advice + step, command: command)
+            advice: advice, command: command)
     }
 
     static func notMember(_ status: RaftStatus) -> Self {

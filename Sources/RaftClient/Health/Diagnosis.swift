@@ -106,11 +106,18 @@ package struct Diagnosis: Sendable {
         let role: RaftRole =
             id == leader
             ? .leader : record.isWitness ? .witness : !votes ? .learner : isCandidate ? .candidate : .follower
+        let isOtherIncarnation = report.map { $0.status.member != record.member && !knowsLaterMembers($0) } ?? false
         return Row(
             record: record, role: role, votes: votes, state: state, silence: silence, report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
-            hasLostData: peer?.state == "suspect" || report.map { $0.status.member != record.member } == true,
+            hasLostData: peer?.state == "suspect" || isOtherIncarnation,
             isBehindLeader: peer.map { $0.state != "replicate" || $0.snapshot != nil } ?? false)
+    }
+
+    /// Returns whether a member has a later configuration than the authority, whose records may then be outdated.
+    private func knowsLaterMembers(_ report: MemberReport) -> Bool {
+        let (theirs, ours) = (report.status.membershipID, authority.status.membershipID)
+        return view.leader == nil && (theirs.term, theirs.index) > (ours.term, ours.index)
     }
 
     // MARK: Quorums
@@ -141,6 +148,10 @@ package struct Diagnosis: Sendable {
     private var outage: (reason: String, problem: Problem?)? {
         guard hasQuorum else {
             let missing = members.filter { $0.votes && ($0.silence != nil || $0.hasLostData) }.map(\.id)
+            // A recovery from an outdated configuration could leave out the member with the latest writes.
+            if let later = view.reports.first(where: knowsLaterMembers) {
+                return ("the quorum is lost", .noQuorum(missing: missing, asking: later.status.node))
+            }
             let survivors = members.filter { $0.silence == nil && !$0.hasLostData && !$0.record.isWitness }.map(\.id)
             return ("the quorum is lost", .noQuorum(missing: missing, survivors: survivors))
         }
