@@ -53,6 +53,10 @@ struct DiagnosisTests {
     private static func faults() throws -> [Case] {
         let three = try SampleCluster()
         let suspect = RaftStatus.Peer(id: 3, matchIndex: 100, state: "suspect")
+        let purged = three.with(1) { report in
+            report?.status.purgedIndex = 80
+            report?.status.peers = [RaftStatus.Peer(id: 3, matchIndex: 10, state: "halted")]
+        }
         return [
             Case("a voter lags", three.behind(3), is: "degraded 0 lagging:3"),
             Case("a learner lags", try SampleCluster(learners: [4]).behind(4), is: "healthy 1 lagging:4"),
@@ -61,6 +65,7 @@ struct DiagnosisTests {
                 is: "healthy 1"),
             Case("a snapshot", three.behind(3, .snapshot), is: "degraded 0 snapshot:3"),
             Case("a halted follower still votes", three.halted(3), is: "degraded 1 halted:3"),
+            Case("a halted follower needs a snapshot", purged.halted(3), is: "degraded 0 halted:3"),
             Case("a halted leader", three.halted(1), is: "unavailable halted:1"),
             Case("a full follower", three.full(3), is: "degraded 0 diskFull:3"),
             Case("a full leader", three.full(1), is: "unavailable diskFull:1"),

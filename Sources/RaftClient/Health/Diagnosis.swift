@@ -107,11 +107,15 @@ package struct Diagnosis: Sendable {
             id == leader
             ? .leader : record.isWitness ? .witness : !votes ? .learner : isCandidate ? .candidate : .follower
         let isOtherIncarnation = report.map { $0.status.member != record.member && !knowsLaterMembers($0) } ?? false
+        // The leader's state `halted` hides how it replicates.
+        let isBehindLeader = peer.map {
+            $0.snapshot != nil
+                || (state == .halted ? $0.matchIndex < authority.status.purgedIndex : $0.state != "replicate")
+        }
         return Row(
             record: record, role: role, votes: votes, state: state, silence: silence, report: report,
             lag: report.map { max(0, committed - $0.status.appliedIndex) },
-            hasLostData: peer?.state == "suspect" || isOtherIncarnation,
-            isBehindLeader: peer.map { $0.state != "replicate" || $0.snapshot != nil } ?? false)
+            hasLostData: peer?.state == "suspect" || isOtherIncarnation, isBehindLeader: isBehindLeader ?? false)
     }
 
     /// Returns whether a member has a later configuration than the authority, whose records may then be outdated.
@@ -136,7 +140,7 @@ package struct Diagnosis: Sendable {
     /// One voter must be left that can lead, which a witness and a node with a halted state machine cannot.
     private var tolerance: Int {
         func isCurrent(_ row: Row) -> Bool {
-            row.stores && (row.state == .unknown ? !row.isBehindLeader : [.ready, .halted].contains(row.state))
+            row.stores && ([.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready)
         }
         let successors = members.count {
             isCurrent($0) && $0.state != .halted && !$0.record.isWitness && membership.voters.contains($0.id)
