@@ -155,6 +155,16 @@ struct DiagnosisTests {
         #expect(Diagnosis(test.view).problems.first?.command == test.expected)
     }
 
+    @Test("No restart is proposed while it would take the quorum away")
+    func restart() throws {
+        let cluster = try SampleCluster().halted(2).with(1) { $0?.status.outdatedMembers = [2] }
+        func restarts(_ cluster: SampleCluster) -> Int {
+            Diagnosis(cluster.view()).problems.count { $0.command == "systemctl restart raftd@2" }
+        }
+        #expect(restarts(cluster) == 2)
+        #expect(restarts(cluster.killing(3)) == 0)
+    }
+
     @Test("A learner that once lost its data may be meant to stay a learner")
     func learner() throws {
         let problem = try #require(Diagnosis(try SampleCluster(learners: [4], returned: [4]).view()).problems.first)

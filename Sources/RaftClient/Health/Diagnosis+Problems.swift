@@ -21,9 +21,9 @@ extension Diagnosis {
         /// The node that has the problem; nil if it is one of the whole cluster.
         package let node: NodeID?
         package let message: String
-        package let advice: String
+        package fileprivate(set) var advice: String
         /// One line for a shell. It never contains text from a node, because people paste it.
-        package let command: String
+        package fileprivate(set) var command: String
     }
 
     /// Returns the problems of one member.
@@ -87,6 +87,7 @@ extension Diagnosis {
                     ? "remove the cause; the state machine then resumes by itself"
                     : "install a program that can apply the entry, and restart the node; delete nothing",
                 run: halt.isTemporary ? log : "systemctl restart raftd@\(id)")
+            if !halt.isTemporary, row.votes { found.append(delayingRestart(found.removeLast())) }
         }
         if status.isDiskFull {
             add(
@@ -153,8 +154,19 @@ extension Diagnosis {
                     message: "the membership is changing\(old) to the voters \(Self.list(membership.voters))",
                     advice: "wait; another change is refused until then", command: "raftctl member list"))
         }
-        if status.role == .leader, let problem = Problem.version(status) { found.append(problem) }
+        if status.role == .leader, let problem = Problem.version(status) {
+            found.append(status.availableVersion == nil ? delayingRestart(problem) : problem)
+        }
         return found
+    }
+
+    /// Returns a problem whose advice is a restart, without that command while the quorum needs each running voter.
+    private func delayingRestart(_ problem: Problem) -> Problem {
+        guard spareVoters(\.stores) == 0, members.contains(where: { $0.votes && !$0.stores }) else { return problem }
+        var problem = problem
+        problem.advice = "first bring back the other voters, because a restart now stops all writes; then " + problem.advice
+        problem.command = Problem.watch
+        return problem
     }
 
     // MARK: Text
