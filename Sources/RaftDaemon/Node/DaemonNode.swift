@@ -108,7 +108,11 @@ package final class DaemonNode: Service {
         let raft: Raft<AnyStateMachine>
         var servers = Servers()
         do {
-            servers.metrics = try await listenForMetrics(context, threads: threads)
+            do {
+                servers.metrics = try await listenForMetrics(context, threads: threads)
+            } catch where configuration.metricsListen.contains(where: { $0.hasPrefix("unix:") }) {
+                // The storage may yet create the socket's directory. The second try, below, reports the error.
+            }
             var options = configuration.raft
             options.clientAddresses = configuration.clientsAdvertise
             var startup = NodeStartup(node: configuration.id, clusterName: configuration.cluster, options: options)
@@ -125,6 +129,7 @@ package final class DaemonNode: Service {
             Dictionary(configuration.members.map { ($0.id, [$0.address]) }, uniquingKeysWith: { $0 + $1 }))
         let raftService = makeService(of: raft, machine: machineModule, context: context)
         do {
+            if servers.metrics == nil { servers.metrics = try await listenForMetrics(context, threads: threads) }
             try await raftService.clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)

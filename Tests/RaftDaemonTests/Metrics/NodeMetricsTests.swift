@@ -43,6 +43,17 @@ struct NodeMetricsTests {
         }
     }
 
+    @Test("Their socket may be in the data directory, which the first start creates")
+    func inDataDirectory() async throws {
+        try await withTemporaryDirectory { directory in
+            let address = "unix:\(directory)/data/m.sock"
+            let node = try await start(
+                directory, ["storage.module=lmdb", "node.data=\(directory)/data", "metrics.listen=\(address)"])
+            #expect(try PlainSocket.ask("GET /livez HTTP/1.1\r\n\r\n", at: try RaftAddress(address)) != nil)
+            await node.shutdown()
+        }
+    }
+
     @Test("They are published to the program's metrics backend while the node runs")
     func backend() async throws {
         try await withTemporaryDirectory { directory in
