@@ -164,7 +164,8 @@ extension Diagnosis {
     private func delayingRestart(_ problem: Problem) -> Problem {
         guard spareVoters(\.stores) == 0, members.contains(where: { $0.votes && !$0.stores }) else { return problem }
         var problem = problem
-        problem.advice = "first bring back the other voters, because a restart now stops all writes; then " + problem.advice
+        problem.advice =
+            "first bring back the other voters, because a restart now stops all writes; then " + problem.advice
         problem.command = Problem.watch
         return problem
     }

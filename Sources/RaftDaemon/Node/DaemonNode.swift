@@ -110,7 +110,7 @@ package final class DaemonNode: Service {
         do {
             do {
                 servers.metrics = try await listenForMetrics(context, threads: threads)
-            } catch where configuration.metricsListen.contains(where: { $0.hasPrefix("unix:") }) {
+            } catch  where configuration.metricsListen.contains(where: { $0.hasPrefix("unix:") }) {
                 // The storage may yet create the socket's directory. The second try, below, reports the error.
             }
             var options = configuration.raft
