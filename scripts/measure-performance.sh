@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about 35 minutes, in
+# Measures what the page Performance shows, beside etcd, on this host. Builds first, and then takes about an hour, in
 # which nothing else should run.
 #
 # usage: scripts/measure-performance.sh DIRECTORY [PART...]
@@ -7,9 +7,9 @@
 # DIRECTORY is on the disk to measure. Each PART is one section of the page; by default all are measured.
 #
 #   comparison     with etcd; 6 minutes
-#   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 7 minutes
-#   large          the goals for throughput and tails, also with a million keys; 14 minutes
-#   growth         the cost of more keys, larger values and more nodes; 8 minutes
+#   measurements   writes and reads with 1 to 1,024 clients, the cost of settings, and recoveries; 9 minutes
+#   large          the goals for throughput and tails, also with a million keys; 28 minutes
+#   growth         the cost of more keys, larger values and more nodes; 15 minutes
 #
 # Prints tables in Markdown. The directory then has all results as lines of JSON. To renew the page and its drawings
 # with them: scripts/show-performance.py DIRECTORY Sources/RaftDaemon/Documentation.docc/Performance.md
