@@ -88,8 +88,12 @@ final class MetricsConnection: ChannelInboundHandler {
         }
         if path == "/livez" { return answer(hub.source?.liveness() ?? .starting(isPassing: true)) }
         if path == "/readyz" {
-            let asVoter = request.uri.drop { $0 != "?" }.dropFirst().split(separator: "&").contains { $0 == "voter" }
-            return answer(hub.source?.readiness(asVoter) ?? .starting(isPassing: false))
+            // A misspelt query must not make the probe weaker.
+            let query = request.uri.drop { $0 != "?" }.dropFirst()
+            guard query.isEmpty || query == "voter" else {
+                return answer(.badRequest, "unknown query: ask for /readyz or /readyz?voter\n")
+            }
+            return answer(hub.source?.readiness(query == "voter") ?? .starting(isPassing: false))
         }
         if let objection {
             hub.refused(objection)

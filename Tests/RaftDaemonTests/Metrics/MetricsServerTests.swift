@@ -125,15 +125,16 @@ struct MetricsServerTests {
 
     @Test("Probes have their reason in the body, and a node that is starting is live but not ready")
     func probes() async throws {
-        let paths = ["/livez", "/readyz", "/readyz?voter", "/readyz?a&voter", "/cluster.json"]
+        let paths = ["/livez", "/readyz", "/readyz?voter", "/cluster.json"]
         try await withServer { address in
             let answers = try paths.map { try fetch($0, at: address) }
-            #expect(answers == ["200 runs\n", "503 lags\n", "503 no vote\n", "503 no vote\n", "200 {}"])
+            #expect(answers == ["200 runs\n", "503 lags\n", "503 no vote\n", "200 {}"])
+            #expect(try fetch("/readyz?voter=1", at: address).hasPrefix("400 unknown query"))
         }
         try await withServer(isStarting: true) { address in
             let answers = try (paths + ["/metrics"]).map { try fetch($0, at: address) }
             #expect(
-                answers == [200, 503, 503, 503, 503, 503].map { "\($0) the node is starting, and reads its data\n" })
+                answers == [200, 503, 503, 503, 503].map { "\($0) the node is starting, and reads its data\n" })
         }
     }
 
