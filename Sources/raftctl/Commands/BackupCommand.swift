@@ -133,10 +133,7 @@ struct BackupReport {
     var header: BackupHeader
     var fileBytes: UInt64
 
-    private var checksum: String {
-        let digits = String(header.snapshot.checksum, radix: 16)
-        return String(repeating: "0", count: 8 - digits.count) + digits
-    }
+    private var checksum: String { header.snapshot.checksum.paddedHexadecimal }
 
     func show(_ format: OutputFormat, _ more: JSON = [:], text: String = "") throws(Failure) {
         try StandardOutput.write(line(format, more, text: text))

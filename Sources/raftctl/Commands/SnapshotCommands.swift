@@ -39,7 +39,7 @@ private func takeSnapshot(_ global: GlobalOptions, compacting: Bool) async throw
         try await client.snapshot(compacting: compacting)
     }
     await client.close()
-    let checksum = String(snapshot.checksum, radix: 16)
+    let checksum = snapshot.checksum.paddedHexadecimal
     switch global.output {
     case .text:
         try StandardOutput.write(

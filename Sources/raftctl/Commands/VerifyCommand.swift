@@ -112,7 +112,5 @@ extension StateComparison {
 
 extension StateComparison.Member {
     /// The digest as 16 hexadecimal digits. As a number of JSON it would lose digits in many programs.
-    fileprivate var digestText: String? {
-        digest.map { String((String(repeating: "0", count: 15) + String($0, radix: 16)).suffix(16)) }
-    }
+    fileprivate var digestText: String? { digest?.paddedHexadecimal }
 }
