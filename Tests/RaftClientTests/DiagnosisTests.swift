@@ -212,6 +212,8 @@ struct DiagnosisTests {
             let text = StatusReport(rows: rows).text(isVerbose: false)
             #expect(text.hasPrefix("cluster demo is degraded: ") && text.hasSuffix("unix:3\nb is down\n"))
         }
+        rows[2].result = .failure(RaftError(.unreachable, "no node answered within 0.516 seconds"))
+        #expect(StatusReport(rows: rows).text(isVerbose: false).hasSuffix("\nunix:b does not answer\n"))
     }
 
     @Test("A view survives its encoding, a report may have later fields, and one that is cut short is refused")

@@ -10,6 +10,13 @@ struct StatusReport {
         var result: Result<RaftStatus, RaftError>
         /// The node's view of the whole cluster, if it was asked for that.
         var view: ClusterView?
+
+        /// The reason why the node gave no status; nil if it did.
+        var failure: String? {
+            guard case .failure(let error) = result else { return nil }
+            // The client's own message has no address, and only the time of the last attempt.
+            return error.message.hasPrefix("no node answered") ? "\(address) does not answer" : error.message
+        }
     }
 
     var rows: [Row]
@@ -21,9 +28,7 @@ struct StatusReport {
 
     /// Returns the failure of a command that got no answer from any node.
     func noAnswer(within timeout: TimeArgument) -> Failure {
-        let reasons = rows.compactMap { row -> String? in
-            if case .failure(let error) = row.result { error.message } else { nil }
-        }
+        let reasons = rows.compactMap(\.failure)
         return Failure(
             .unreachable,
             "no node answered within \(timeout): \(reasons.joined(separator: "; ")): check the endpoints and the nodes")
@@ -39,7 +44,7 @@ struct StatusReport {
         guard let best = rows.compactMap(\.view).map(Diagnosis.init).max(by: { rank($0) < rank($1) }) else { return "" }
         let notes = rows.compactMap { row -> String? in
             switch row.result {
-            case .failure(let error): return error.message
+            case .failure: return row.failure
             case .success(let status):
                 let own = best.view.own.status
                 let isShown = status.member == own.member || best.members.contains { $0.id == status.node }
