@@ -1,3 +1,4 @@
+import Glibc
 package import NIOCore
 package import RaftCore
 import RaftMembership
@@ -105,7 +106,7 @@ package final class ClientConnection {
     /// Returns a description of a NIO error in one line.
     private static func reason(_ error: any Error) -> String {
         switch error {
-        case let error as IOError: error.description
+        case let error as IOError: String(cString: strerror(error.errnoCode))
         case ChannelError.connectTimeout: "it did not answer in time"
         default: "\(error)"
         }
