@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 // The values of a report, from those of the core.
 extension InspectionReport {
@@ -8,10 +9,9 @@ extension InspectionReport {
     }
 
     static func snapshot(_ snapshot: RaftCore.Snapshot, isIntact: Bool) -> Snapshot {
-        let digits = String(snapshot.checksum, radix: 16)
-        return Snapshot(
+        Snapshot(
             last: position(snapshot.last), membershipAt: position(snapshot.configuration.id), size: snapshot.size,
-            checksum: String(repeating: "0", count: 8 - digits.count) + digits, isIntact: isIntact)
+            checksum: hexadecimal(snapshot.checksum), isIntact: isIntact)
     }
 
     static func hardState(_ state: RaftCore.HardState) -> HardState {

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// The result of `raftd restore`, which makes a backup the first state of a new cluster. The properties have the names
 /// of the JSON output.
@@ -73,11 +74,10 @@ package enum BackupRestoration {
         recovery.acceptedRisks = risks
         let source = try recovery.source(at: backup)
         let snapshot = try recovery.restore(source)
-        let digits = String(source.snapshot.checksum, radix: 16)
         return RestoreReport(
             directory: directory, bytes: source.fileBytes, index: source.snapshot.last.index.rawValue,
             term: source.snapshot.last.term.rawValue,
-            checksum: String(repeating: "0", count: 8 - digits.count) + digits,
+            checksum: hexadecimal(source.snapshot.checksum),
             backupCluster: source.cluster, newCluster: "\(snapshot.cluster)",
             newMember: "\(snapshot.configuration.membership.members[0].member)",
             begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))

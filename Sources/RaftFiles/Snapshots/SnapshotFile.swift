@@ -1,5 +1,6 @@
 package import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// The file name of a snapshot's body, complete or not.
 ///
@@ -70,10 +71,4 @@ package struct SnapshotFile: Hashable, Sendable {
     var isPart: Bool {
         if case .part = kind { true } else { false }
     }
-}
-
-/// Returns `number` in lower-case hexadecimal, with all digits of its type.
-package func hexadecimal<Number: FixedWidthInteger & UnsignedInteger>(_ number: Number) -> String {
-    let digits = String(number, radix: 16)
-    return String(repeating: "0", count: Number.bitWidth / 4 - digits.count) + digits
 }

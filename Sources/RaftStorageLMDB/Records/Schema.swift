@@ -1,6 +1,7 @@
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 
 /// The records in the environment. Format version 2.
 ///

@@ -3,6 +3,7 @@ import Glibc
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// The command `raftctl backup`.
 struct BackupCommand: AsyncParsableCommand {
@@ -133,7 +134,7 @@ struct BackupReport {
     var header: BackupHeader
     var fileBytes: UInt64
 
-    private var checksum: String { header.snapshot.checksum.paddedHexadecimal }
+    private var checksum: String { hexadecimal(header.snapshot.checksum) }
 
     func show(_ format: OutputFormat, _ more: JSON = [:], text: String = "") throws(Failure) {
         try StandardOutput.write(line(format, more, text: text))

@@ -2,6 +2,7 @@ import ArgumentParser
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// The command `raftctl snapshot`.
 struct SnapshotCommand: AsyncParsableCommand {
@@ -39,7 +40,7 @@ private func takeSnapshot(_ global: GlobalOptions, compacting: Bool) async throw
         try await client.snapshot(compacting: compacting)
     }
     await client.close()
-    let checksum = snapshot.checksum.paddedHexadecimal
+    let checksum = hexadecimal(snapshot.checksum)
     switch global.output {
     case .text:
         try StandardOutput.write(

@@ -2,6 +2,7 @@ import ArgumentParser
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// The command `raftctl verify`.
 struct VerifyCommand: AsyncParsableCommand {
@@ -112,5 +113,5 @@ extension StateComparison {
 
 extension StateComparison.Member {
     /// The digest as 16 hexadecimal digits. As a number of JSON it would lose digits in many programs.
-    fileprivate var digestText: String? { digest?.paddedHexadecimal }
+    fileprivate var digestText: String? { digest.map(hexadecimal) }
 }
