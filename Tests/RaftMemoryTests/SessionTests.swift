@@ -42,6 +42,8 @@ struct SessionTests {
         let cluster = MemoryCluster()
         let leader = try await cluster.form()
         let other = try #require(cluster.nodes[await leader.status().node == 1 ? 2 : 1])
+        // A node that has no membership yet answers `notFormed`.
+        try await other.wait(for: .applied(await leader.status().lastIndex), atMost: .seconds(20))
         #expect(await code { try await other.openSession() } == .notLeader)
         let session = try await leader.openSession()
         #expect(await leader.status().openSessions == 1)
