@@ -49,6 +49,9 @@ extension Raft {
         }
     }
 
+    /// Returns whether an encoded command may take long to apply.
+    package var isSlowCommand: @Sendable (UnsafeRawBufferPointer) -> Bool { release.isSlow }
+
     /// Checks a command and its position in a client session, and returns the version that it needs.
     fileprivate func check(_ payload: [UInt8], as call: SessionCall?) throws(RaftError) -> Int {
         if let call, !call.isPossible {
@@ -79,10 +82,12 @@ extension Raft where Machine == AnyStateMachine {
 
     /// Passes a copy of the state machine to `completion`. Where only the leader may answer, other nodes name it.
     package func readForClient(
-        _ guarantee: ReadGuarantee, trace: TraceContext?,
+        _ guarantee: ReadGuarantee, trace: TraceContext?, client: ReaderPool.Client = nil,
         completion: @escaping @Sendable (Result<AnyStateMachine, RaftError>) -> Void
     ) {
-        host.mailbox.post(read: ClientRead(guarantee.kind, trace: trace, completion: completion))
+        let read = ClientRead(guarantee.kind, trace: trace, completion: completion)
+        read.client = client
+        host.mailbox.post(read: read)
     }
 }
 

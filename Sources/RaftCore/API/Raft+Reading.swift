@@ -60,11 +60,12 @@ extension Raft {
     /// block. If the state is on disk, it gets the state machine on a reader's thread, and may block.
     /// - Parameter trace: The trace context of the caller.
     package func read(
-        _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil,
+        _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil, client: ReaderPool.Client = nil,
         completion: @escaping @Sendable (Result<Machine, RaftError>) -> Void
     ) {
-        host.mailbox.post(
-            read: CallbackRead(guarantee.kind, trace: trace, mayAskLeader: true, completion: completion))
+        let read = CallbackRead(guarantee.kind, trace: trace, mayAskLeader: true, completion: completion)
+        read.client = client
+        host.mailbox.post(read: read)
     }
 
     /// Reads, and also tells the callback why the state is recent enough.

@@ -1,40 +1,51 @@
-import DequeModule
 import Synchronization
 
-/// The threads on which a state on disk is read, so that slow queries delay neither commands nor tasks (rule C13).
+/// Threads for reads, so that slow queries delay neither commands nor tasks (rule C13). Clients take turns.
 ///
 /// A thread is created when all others are busy. Any thread may use this object.
 package final class ReaderPool: Sendable {
+    /// The connection that a read comes from; nil for this process.
+    package typealias Client = ObjectIdentifier?
+
+    private struct Read {
+        let client: Client
+        let work: @Sendable () -> Void
+    }
+
     private struct State {
         var queues: [any SerialQueue] = []
         var idle: [any SerialQueue] = []
-        var waiting: Deque<@Sendable () -> Void> = []
+        var waiting = FairQueue<Client, Read>()
+        /// The client of each read that runs.
+        var running: [Client] = []
         var isStopped = false
     }
 
-    /// The maximum number of threads. `StoredStateMachine` promises it.
-    static let threads = 16
+    /// The maximum number of threads for a state on disk. `StoredStateMachine` promises it.
+    package static let threads = 16
 
     private let makeQueue: @Sendable () -> any SerialQueue
+    private let threads: Int
     /// The maximum number of reads that wait for a thread.
     private let limit: Int
     private let state = Mutex(State())
 
-    convenience init(in environment: any RuntimeEnvironment, limit: Int) {
-        self.init(limit: limit) { environment.makeQueue(for: .read) }
+    package convenience init(in environment: any RuntimeEnvironment, threads: Int = ReaderPool.threads, limit: Int) {
+        self.init(threads: threads, limit: limit) { environment.makeQueue(for: .read) }
     }
 
-    package init(limit: Int, makeQueue: @escaping @Sendable () -> any SerialQueue) {
+    package init(threads: Int = ReaderPool.threads, limit: Int, makeQueue: @escaping @Sendable () -> any SerialQueue) {
         self.makeQueue = makeQueue
+        self.threads = threads
         self.limit = limit
     }
 
     /// Runs `work` soon, or returns false if too much work waits.
-    package func run(_ work: @escaping @Sendable () -> Void) -> Bool {
+    package func run(for client: Client = nil, _ work: @escaping @Sendable () -> Void) -> Bool {
         state.withLock { state in
             guard !state.isStopped, state.waiting.count < limit else { return false }
-            state.waiting.append(work)
-            if state.idle.isEmpty, state.queues.count < Self.threads {
+            state.waiting.append(Read(client: client, work: work), for: client)
+            if state.idle.isEmpty, state.queues.count < threads {
                 state.queues.append(makeQueue())
                 state.idle = state.queues.suffix(1)
             }
@@ -45,13 +56,25 @@ package final class ReaderPool: Sendable {
     }
 
     private func drain(on queue: any SerialQueue) {
-        while let work = next(for: queue) { work() }
+        var last: Read?
+        while let read = next(after: last, for: queue) {
+            last = read
+            read.work()
+        }
     }
 
-    private func next(for queue: any SerialQueue) -> (@Sendable () -> Void)? {
+    private func next(after finished: Read?, for queue: any SerialQueue) -> Read? {
         state.withLock { state in
-            if state.waiting.isEmpty { state.idle.append(queue) }
-            return state.waiting.popFirst()
+            if let finished, let place = state.running.firstIndex(of: finished.client) {
+                state.running.remove(at: place)
+            }
+            // One connection leaves a quarter of the threads to the others.
+            let running = state.running
+            let read = state.waiting.popFirst { read in
+                read.client == nil || running.count { $0 == read.client } < threads - threads / 4
+            }
+            if let read { state.running.append(read.client) } else { state.idle.append(queue) }
+            return read
         }
     }
 

@@ -3,11 +3,14 @@ package import RaftTracing
 /// A read of the state machine's state. It ends exactly once (rule R3).
 package class MachineRead: @unchecked Sendable {
     // Unchecked, because the class is open to a typed subclass, which holds nothing but an immutable completion.
+    // `client` is set only before the read is posted.
     package let kind: ReadKind
     /// The trace that the read belongs to; nil if it is not traced.
     package let trace: TraceContext?
     /// Whether this node may ask the leader if it does not lead itself. Otherwise the read fails and names the leader.
     let mayAskLeader: Bool
+    /// The connection that the read comes from, for its turn on the threads of a state on disk.
+    @exclusivity(unchecked) final var client: ReaderPool.Client = nil
 
     package init(_ kind: ReadKind, trace: TraceContext? = nil, mayAskLeader: Bool = false) {
         self.kind = kind

@@ -123,8 +123,15 @@ public protocol StateMachine: Sendable {
 
     /// Whether applying a command takes only microseconds, so that it may run on the driver's queue. Default: false.
     ///
-    /// True saves a change of threads for each command. A slow state machine would delay heartbeats there (rule P6).
+    /// True saves a change of threads for each command. Heartbeats then wait for the command that is being applied, so
+    /// the slowest one must take far less than an election timeout (rule P6).
     var isInline: Bool { get }
+
+    /// Returns whether an encoded command may take much longer than a usual one, in some state. Default: false.
+    ///
+    /// A connection of a remote client has only a few such commands in the log at a time, so that those of other
+    /// clients do not wait behind thousands. Called for each command, on any thread; the bytes may not be valid.
+    static func isSlow(encoded command: UnsafeRawBufferPointer) -> Bool
 
     // MARK: Metrics
 
@@ -234,6 +241,7 @@ extension StateMachine {
     public mutating func advance(to entry: EntryPosition) {}
     public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }
+    public static func isSlow(encoded command: UnsafeRawBufferPointer) -> Bool { false }
     public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {}
     public var metrics: [StateMachineMetric] { [] }
 
