@@ -10,6 +10,13 @@ extension KeyValueMachine: StateMachine {
     /// Always true, because a usual command takes only about a microsecond.
     public var isInline: Bool { true }
 
+    /// Returns whether a command may visit many keys, or has many operations.
+    public static func isSlow(encoded command: UnsafeRawBufferPointer) -> Bool {
+        guard PlainPut(command) == nil else { return false }
+        // Decoding a large command would itself be slow.
+        return command.count > 64 << 10 || (try? KeyValueCommand(decoding: command))?.maximumWork ?? 0 > 512
+    }
+
     /// The next ``KeyValueCommand/tick``: when a lease or a restore ends, history is too old, or memory is to be freed.
     public var nextTimer: CommandTimer<KeyValueCommand>? {
         let (lease, history) = (state.leases.earliest?.deadline, retention.deadline)

@@ -85,6 +85,53 @@ struct WorkTests {
         #expect(store.refusal(of: .put(key: [255], value: [], lease: 1)) == nil)
     }
 
+    @Test("A command is slow if it may visit many keys, whatever the store has")
+    func slowCommands() throws {
+        func isSlow(_ command: KeyValueCommand) throws -> Bool {
+            try command.encoded().withUnsafeBytes { KeyValueMachine.isSlow(encoded: $0) }
+        }
+        let nested = KeyValueTransaction(else: [.transaction(.init(then: [.range(RangeRequest(.all, limit: 1))]))])
+        let wide = KeyValueTransaction(then: (0..<100).map { .get(key: [$0]) })
+        let slow: [KeyValueCommand] = [
+            .transaction(nested), .transaction(wide), .delete(DeleteRequest(.all)), .revoke(1),
+            .keepAlive(Array(repeating: 1, count: 100)),
+        ]
+        let quick: [KeyValueCommand] = [
+            .put(key: [1], value: Array(repeating: 1, count: 100_000)), .delete(key: [1]), .keepAlive([1]),
+            .compareAndSet(key: [1], expected: [2], new: [3]), .grant(nil, timeToLive: .seconds(5)),
+        ]
+        #expect(try slow.allSatisfy(isSlow) && !quick.contains(where: isSlow))
+    }
+
+    @Test("No output has more items than its command allows for")
+    func resultBytes() throws {
+        var requests = RandomRequests(random: SeededRandom(seed: 1))
+        var store = try DrivenMachine(KeyValueLimits())
+        func size(_ items: [KeyValueItem]) -> Int { items.reduce(0) { $0 + 64 + $1.key.count + $1.value.count } }
+        func size(_ result: OperationResult) -> Int {
+            switch result {
+            case .range(let range): size(range.items)
+            case .put(let put): size(put.previous.map { [$0] } ?? [])
+            case .delete(let delete): size(delete.previous)
+            case .transaction(let inner): inner.results.reduce(0) { $0 + size($1) }
+            }
+        }
+        var total = 0
+        for _ in 0..<2000 {
+            let command = requests.command()
+            let bytes =
+                switch try? store.apply(command) {
+                case .put(let put)?: size(.put(put))
+                case .delete(let delete)?: size(.delete(delete))
+                case .transaction(let result)?: size(.transaction(result))
+                default: 0
+                }
+            try #require(bytes <= command.maximumResultBytes, "\(command)")
+            total += bytes
+        }
+        #expect(total > 0)
+    }
+
     @Test("Too many keys for one command are deleted in parts")
     mutating func parts() async throws {
         let count = KeyValueLimits.deletedKeys + 1

@@ -1,0 +1,74 @@
+// Upper bounds on what a command costs, from its form alone. They hold in every state, so a server can use them to
+// limit the commands of one client before any of them is applied.
+
+extension KeyValueCommand {
+    /// The work of one operation on a single key, in visited keys.
+    fileprivate static var workOfKey: Int { 16 }
+
+    /// An estimate of the most work that applying the command can take, in visited keys.
+    ///
+    /// It is 16 for a put, and at most ``KeyValueLimits/visitedKeys``, which takes about ten milliseconds.
+    public var maximumWork: Int {
+        let work =
+            switch self {
+            case .put, .grant, .publish: Self.workOfKey
+            case .delete(let delete): delete.span.maximumWork
+            case .transaction(let transaction): transaction.maximumWork
+            case .keepAlive(let leases): 2 * Self.workOfKey * leases.count
+            default: KeyValueLimits.visitedKeys
+            }
+        return min(work, KeyValueLimits.visitedKeys)
+    }
+
+    /// The largest size of the items in the command's output, as ``KeyValueLimits`` counts it; 0 if it has none.
+    public var maximumResultBytes: Int {
+        let bytes =
+            switch self {
+            case .put(let put): KeyValueOperation.put(put).maximumResultBytes
+            case .delete(let delete): KeyValueOperation.delete(delete).maximumResultBytes
+            case .transaction(let transaction): transaction.maximumResultBytes
+            default: 0
+            }
+        return min(bytes, KeyValueLimits.resultBytes)
+    }
+}
+
+extension KeyValueTransaction {
+    fileprivate var maximumWork: Int {
+        let branches = max(success.reduce(0) { $0 + $1.maximumWork }, failure.reduce(0) { $0 + $1.maximumWork })
+        return comparisons.reduce(branches) { $0 + $1.span.maximumWork }
+    }
+
+    fileprivate var maximumResultBytes: Int {
+        max(success.reduce(0) { $0 + $1.maximumResultBytes }, failure.reduce(0) { $0 + $1.maximumResultBytes })
+    }
+}
+
+extension KeyValueOperation {
+    fileprivate var maximumWork: Int {
+        switch self {
+        case .range(let range): range.span.maximumWork
+        case .put: KeyValueCommand.workOfKey
+        case .delete(let delete): delete.span.maximumWork
+        case .transaction(let inner): KeyValueCommand.workOfKey + inner.maximumWork
+        }
+    }
+
+    fileprivate var maximumResultBytes: Int {
+        switch self {
+        case .range(let range): range.countOnly ? 0 : range.span.maximumBytes(withValues: !range.keysOnly)
+        case .put(let put): put.returnsPrevious ? KeySpan.key(put.key).maximumBytes(withValues: true) : 0
+        case .delete(let delete): delete.returnsPrevious ? delete.span.maximumBytes(withValues: true) : 0
+        case .transaction(let inner): inner.maximumResultBytes
+        }
+    }
+}
+
+extension KeySpan {
+    fileprivate var maximumWork: Int { isSingleKey ? KeyValueCommand.workOfKey : KeyValueLimits.visitedKeys }
+
+    fileprivate func maximumBytes(withValues: Bool) -> Int {
+        guard isSingleKey else { return KeyValueLimits.resultBytes }
+        return KeyValueLimits.versionOverhead + key.count + (withValues ? KeyValueLimits.valueBytes : 0)
+    }
+}
