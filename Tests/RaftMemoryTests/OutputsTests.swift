@@ -70,6 +70,20 @@ struct OutputsTests {
         #expect(await slow.next() == .output(-1, at: 2))
     }
 
+    @Test("A reader that is too many bytes behind gets a gap")
+    func largeOutputs() async {
+        let feed = OutputFeed<[UInt8]>()
+        var slow = feed.subscribe().makeAsyncIterator()
+        let output = [UInt8](repeating: 1, count: OutputFeed<[UInt8]>.capacityBytes / 4)
+        for _ in 0..<5 {
+            feed.collect(output, at: 1)
+            #expect(feed.hasFullBatch)
+            feed.publish()
+        }
+        #expect(!feed.hasFullBatch)
+        #expect(await slow.next() == .gap)
+    }
+
     @Test("An output is freed when its readers have it or are gone, and a cancelled reader ends")
     func freeing() async {
         final class Value: Sendable {}

@@ -17,8 +17,8 @@ extension OutputEvent: Equatable where Output: Equatable {}
 /// cancelled. To follow a state, get the sequence, read the state, and then iterate. The first outputs may be those of
 /// commands that the read has already seen.
 ///
-/// A reader that is more than 16,384 outputs behind gets a ``OutputEvent/gap``, so it never delays the node. Iterate
-/// over a sequence only once.
+/// A reader that is more than 16,384 outputs behind gets a ``OutputEvent/gap``, so it never delays the node. In a
+/// daemon, where outputs are bytes, so does one that is 16 MiB behind. Iterate over a sequence only once.
 public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
     /// Returns the next events, which are at least one; nil at the end.
     private let nextBatch: @Sendable () async -> [OutputEvent<Output>]?

@@ -70,8 +70,12 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
     func propose(batch commands: [Machine.Command]) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
         var payloads: [[UInt8]] = []
         for command in commands { payloads.append(try Machine.payload(of: command)) }
-        return try await bytes.propose(batch: payloads).map { outcome in
-            outcome.flatMap { output in Result { () throws(RaftError) in try Self.output(in: output) } }
+        var outcomes = try await bytes.propose(batch: payloads)
+        // Each output is freed once it is decoded, so that the batch is not in memory twice.
+        return outcomes.indices.map { position in
+            exchange(&outcomes[position], with: .success([])).flatMap { output in
+                Result { () throws(RaftError) in try Self.output(in: output) }
+            }
         }
     }
 

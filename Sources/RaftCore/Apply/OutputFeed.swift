@@ -10,11 +10,12 @@ package final class OutputFeed<Output: Sendable>: Sendable {
     private typealias Batch = [OutputEvent<Output>]
 
     private struct State {
-        var batches: Deque<(events: Batch, unread: Int)> = []
+        var batches: Deque<(events: Batch, bytes: Int, unread: Int)> = []
         /// The number of the first batch in the buffer.
         var first = 0
-        /// The number of events in the buffer.
+        /// The number of events in the buffer, and the size of those that are bytes.
         var count = 0
+        var bytes = 0
         var readers = 0
         var lastWait = 0
         /// The readers that have taken all batches. They are resumed in this order.
@@ -22,12 +23,15 @@ package final class OutputFeed<Output: Sendable>: Sendable {
         var isFinished = false
 
         var end: Int { first + batches.count }
+        var isOverfull: Bool { count > OutputFeed.capacity || bytes > OutputFeed.capacityBytes }
 
         /// Marks batches as taken by one reader, and frees what is not needed any more or does not fit.
-        mutating func release(_ numbers: Range<Int>, limit: Int) {
+        mutating func release(_ numbers: Range<Int>) {
             for number in numbers.clamped(to: first..<end) { batches[number - first].unread -= 1 }
-            while let oldest = batches.first, oldest.unread == 0 || count > limit && batches.count > 1 {
-                count -= batches.removeFirst().events.count
+            while let oldest = batches.first, oldest.unread == 0 || isOverfull && batches.count > 1 {
+                count -= oldest.events.count
+                bytes -= oldest.bytes
+                batches.removeFirst()
                 first += 1
             }
         }
@@ -35,11 +39,14 @@ package final class OutputFeed<Output: Sendable>: Sendable {
 
     /// The number of outputs by which a reader may be behind.
     package static var capacity: Int { 16_384 }
+    /// The size of the outputs by which a reader may be behind, if they are bytes as in a daemon.
+    package static var capacityBytes: Int { 16 << 20 }
 
     private let state = Mutex(State())
     private let isRead = Atomic<Bool>(false)
     /// The outputs since the last `publish`. Only the owner of the state machine uses them, from one thread at a time.
     @exclusivity(unchecked) nonisolated(unsafe) private var collected: Batch = []
+    @exclusivity(unchecked) nonisolated(unsafe) private var collectedBytes = 0
 
     package init() {}
 
@@ -47,20 +54,32 @@ package final class OutputFeed<Output: Sendable>: Sendable {
 
     package var hasReaders: Bool { isRead.load(ordering: .relaxed) }
 
-    package func collect(_ output: Output, at index: LogIndex) { collected.append(.output(output, at: index)) }
+    /// Whether the collected outputs are so large that they should be published before more are made.
+    package var hasFullBatch: Bool { collectedBytes >= Self.capacityBytes / 4 }
+
+    package func collect(_ output: Output, at index: LogIndex) {
+        collected.append(.output(output, at: index))
+        // A cast with `as?` would cost more than the rest of this function.
+        if Output.self == [UInt8].self { collectedBytes += unsafeBitCast(output, to: [UInt8].self).count }
+    }
 
     /// Forgets the collected outputs, because their batch is undone.
-    package func discard() { collected = [] }
+    package func discard() {
+        collected = []
+        collectedBytes = 0
+    }
 
     /// Passes the collected outputs to the readers.
     package func publish() {
         guard !collected.isEmpty else { return }
         let batch = collected
-        collected = []
+        let bytes = collectedBytes
+        discard()
         wake { state in
-            state.batches.append((batch, state.readers))
+            state.batches.append((batch, bytes, state.readers))
             state.count += batch.count
-            state.release(0..<0, limit: Self.capacity)
+            state.bytes += bytes
+            state.release(0..<0)
         }
     }
 
@@ -107,7 +126,7 @@ package final class OutputFeed<Output: Sendable>: Sendable {
 
         deinit {
             feed.state.withLock { state in
-                state.release(position..<state.end, limit: OutputFeed.capacity)
+                state.release(position..<state.end)
                 state.readers -= 1
                 feed.isRead.store(state.readers > 0, ordering: .relaxed)
             }
@@ -133,7 +152,7 @@ package final class OutputFeed<Output: Sendable>: Sendable {
             let batch = isLate ? [.gap] : state.batches[position - state.first].events
             let taken = position..<(isLate ? state.end : position + 1)
             position = taken.upperBound
-            state.release(taken, limit: OutputFeed.capacity)
+            state.release(taken)
             return batch
         }
 
