@@ -11,8 +11,9 @@ struct FailedCommand: Error {
 // Applies committed entries one by one, and completes the proposals that wait for them.
 extension MachineApplier {
     /// Applies the entries of `batch`, which follow the applied ones.
+    /// - Parameter mayEndEarly: Whether to return after an entry that ends the turn.
     /// - Throws: `FailedCommand` at an entry that the state machine cannot apply.
-    func applyEntries(_ batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
+    func applyEntries(_ batch: EntryBatch, _ waiters: inout WaiterQueue, mayEndEarly: Bool = true) throws {
         precondition(batch.isEmpty || batch.firstIndex == state.applied.next, "entries are applied in order (C4)")
         defer { crashes.end() }
         state.collectsOutputs = outputs.hasReaders
@@ -21,7 +22,7 @@ extension MachineApplier {
                 try begin(.applying(batch.firstIndex + position))
                 prefetch(from: position, of: batch)
                 try applyEntry(position, of: batch, &waiters)
-                pulse.stepped()
+                if endEntry(), mayEndEarly { break }
             }
             return
         }
@@ -36,8 +37,18 @@ extension MachineApplier {
             try begin(.applying(batch.firstIndex + position))
             prefetch(from: position, of: batch)
             try applyExtended(position, of: batch, &waiters)
-            pulse.stepped()
+            if endEntry(), mayEndEarly { break }
         }
+    }
+
+    /// Counts an applied entry, and returns whether the batch has taken too long or has too large outputs.
+    ///
+    /// Neither follows from the size of the commands, so the clock is read after each one (rule P6).
+    @inline(__always)
+    private func endEntry() -> Bool {
+        pulse.stepped()
+        state.budget.record(at: now)
+        return state.budget.isUsedUp || state.collectsOutputs && outputs.hasFullBatch
     }
 
     /// Shows the state machine the next 32 commands, at every 32nd position. For a few commands that gains nothing.

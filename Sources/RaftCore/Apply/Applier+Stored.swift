@@ -24,17 +24,19 @@ extension MachineApplier {
 
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
     ///
-    /// After `TransactionLost` or `EndOfBatch` it returns with a part of them. If it throws, the state is that of a
-    /// commit, and `waiters` has all proposals that were not answered.
-    func applyAndCommit(_ batch: EntryBatch, _ waiters: inout WaiterQueue, to store: StateStore) throws {
+    /// After `TransactionLost`, `EndOfBatch` or the end of a turn it returns with a part of them. If it throws, the
+    /// state is that of a commit, and `waiters` has all proposals that were not answered.
+    /// - Parameter isRepeat: Whether these entries were applied and undone. They are then one batch again.
+    func applyAndCommit(
+        _ batch: EntryBatch, _ waiters: inout WaiterQueue, to store: StateStore, isRepeat: Bool = false
+    ) throws {
         guard !batch.isEmpty, batch.lastIndex > state.applied else { return }
         var batch = batch.slice(from: max(batch.firstIndex, state.applied.next))
         let before = waiters
         var wantsDigest = false
         do {
-            do { try applyEntries(batch, &waiters) } catch is EndOfBatch {
-                (batch, wantsDigest) = (batch.prefix(through: state.applied), true)
-            }
+            do { try applyEntries(batch, &waiters, mayEndEarly: !isRepeat) } catch is EndOfBatch { wantsDigest = true }
+            batch = batch.prefix(through: state.applied)
             guard !state.isWitness else { return }
             state.replicated.last.term = batch.term(at: batch.count - 1)
             try commit(to: store)
@@ -49,12 +51,12 @@ extension MachineApplier {
                 guard last >= batch.firstIndex else {
                     throw FailedCommand(reason: "the first command of a batch threw TransactionLost", proposal: nil)
                 }
-                return try applyAndCommit(batch.prefix(through: last), &waiters, to: store)
+                return try applyAndCommit(batch.prefix(through: last), &waiters, to: store, isRepeat: true)
             }
             guard let failed = error as? FailedCommand else { throw error }
             // The failed command may have done half of its work. Those before it are applied again, without it.
             if last >= batch.firstIndex, last < batch.lastIndex {
-                try applyAndCommit(batch.prefix(through: last), &waiters, to: store)
+                try applyAndCommit(batch.prefix(through: last), &waiters, to: store, isRepeat: true)
             }
             throw FailedCommand(reason: failed.reason, proposal: nil)
         }

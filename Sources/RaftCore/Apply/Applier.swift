@@ -43,9 +43,7 @@ protocol Applier: Job {
     func submit(_ order: ApplyRequest)
     /// Applies `batch` at once if the state machine is on the driver's queue and no other request waits. Otherwise
     /// queues it as `submit` does. Removes the waiters of this batch from `waiters`, and completes them.
-    ///
-    /// Use `submit` for several batches: the applier then checks the clock between them (rule P6).
-    /// - Returns: true if the batch was applied; no report follows. False if a report will give the outcome.
+    /// - Returns: true if the whole batch was applied; no report follows. False if a report will give the outcome.
     func apply(_ batch: EntryBatch, _ waiters: inout WaiterQueue) -> Bool
 }
 
@@ -77,6 +75,8 @@ struct ApplierState {
     var isAwaitingState = false
     /// Whether the applier has paused for other work on the driver's queue. Requests then wait for `goOn`.
     var isPaused = false
+    /// The time until the applier ends its batch. On the driver's queue it then pauses (rule P6).
+    var budget = TimeBudget()
     /// Requests that wait because the applier restores a snapshot, needs one, or has paused.
     var held: [ApplyRequest] = []
     /// The last class of proposals that accepted outputs of this state machine.
@@ -231,28 +231,32 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     }
 
     func apply(_ batch: EntryBatch, _ waiters: inout WaiterQueue) -> Bool {
-        guard isInline, canApplyAtOnce(batch), queue.count == 0 else {
-            submit(.apply(through: batch.lastIndex, entries: [batch], waiters: waiters.take(through: batch.lastIndex)))
-            if isInline { run() }
+        guard isInline, canApplyAtOnce(batch), queue.count == 0, beginWork() else {
+            applyLater(batch, &waiters)
             return false
         }
         dropPassed(&waiters)
         do {
             try applyEntries(batch, &waiters)
             endBatch()
-            return true
+            if state.applied == batch.lastIndex { return true }
+            applyLater(batch.slice(from: state.applied.next), &waiters)
         } catch {
             stopApplying(error)
+            fail(waiters.take(through: batch.lastIndex), refusal)
         }
-        fail(waiters.take(through: batch.lastIndex), refusal)
         return false
     }
 
-    /// Returns whether `batch` can be applied immediately: it is next, no other work blocks it, and it is small enough
-    /// to run without a check of the clock.
+    private func applyLater(_ batch: EntryBatch, _ waiters: inout WaiterQueue) {
+        submit(.apply(through: batch.lastIndex, entries: [batch], waiters: waiters.take(through: batch.lastIndex)))
+        if isInline { run() }
+    }
+
+    /// Returns whether `batch` can be applied immediately: it is next, and no other work blocks it.
     private func canApplyAtOnce(_ batch: EntryBatch) -> Bool {
         !state.isWaiting && state.condition == .working && !state.isWitness && state.hasBegun
-            && batch.firstIndex == state.applied.next && batch.byteCount <= Self.partBytes
+            && batch.firstIndex == state.applied.next
     }
 
     private func handle(_ order: ApplyRequest) {
@@ -264,9 +268,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             return request.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
         if case .goOn = order {
-            state.isPaused = false
             state.held = resumeAfterHalt() + state.held
-            return handleHeld()
+            return endPause()
         }
         guard state.isWaiting else {
             carryOut(order)
@@ -294,7 +297,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             haltForNow(before: snapshot.last.index, because: cause, for: 10_000_000_000)
             handleHeld()
         case .finish:
-            // The node stops, so it does not need the snapshot any more.
+            // The requests that wait only for a pause get one more turn. The node does not need a snapshot any more.
+            if isInline, state.isPaused { endPause() }
             for order in state.held { drop(order) }
             state.held = []
             // A node that stops while it restores a snapshot has not crashed.
@@ -367,6 +371,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             }
             apply(through: through, entries, waiters)
         case .read(let read, let proof):
+            if isInline, !beginWork() { return pause(before: order) }
+            defer { if isInline { state.budget.record(at: now) } }
             guard state.condition != .failed else {
                 read.fail(refusal)
                 return
@@ -441,7 +447,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     /// Runs a read on a reader's thread. It may see a later commit, which is at least as fresh (rule C13).
     @inline(never)
     private func readOnDisk(_ read: MachineRead, from machine: Machine, _ proof: ReadProof) {
-        let isAdmitted = readers?.run { (read as? TypedRead<Machine>)?.end(with: machine, proof) }
+        let isAdmitted = readers?.run(for: read.client) { (read as? TypedRead<Machine>)?.end(with: machine, proof) }
         if isAdmitted != true { read.fail(.tooManyCalls) }
     }
 
@@ -492,15 +498,21 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     private func apply(through index: LogIndex, _ entries: [EntryBatch], _ waiters: WaiterQueue) {
         var waiters = waiters
         var cached = entries[...]
-        // The time of the first check of the clock.
-        var began: UInt64?
+        if isInline { state.budget.begin(at: now) } else { state.budget.renew(at: now) }
         dropPassed(&waiters)
         do {
             try confirmState(reaching: index) {
                 try storage.entries(of: group, in: state.applied..<state.applied.next, maxBytes: 1).term(at: 0)
             }
             while state.applied < index {
-                var batch: EntryBatch
+                if state.budget.isUsedUp {
+                    report(.input(.applied(through: state.applied)))
+                    if isInline {
+                        return pause(before: .apply(through: index, entries: Array(cached), waiters: waiters))
+                    }
+                    state.budget.renew(at: now)
+                }
+                let batch: EntryBatch
                 if let next = cached.first {
                     batch = next
                     cached.removeFirst()
@@ -508,28 +520,15 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                     batch = try storage.entries(
                         of: group, in: state.applied.next..<index.next, maxBytes: 1 << 20)
                 }
-                if isInline, batch.byteCount > Self.partBytes {
-                    let whole = batch
-                    batch = whole.slice(from: whole.firstIndex, maxBytes: Self.partBytes)
-                    if batch.count < whole.count {
-                        cached.insert(whole.slice(from: batch.lastIndex.next), at: cached.startIndex)
-                    }
-                }
                 if let store {
                     try applyAndCommit(batch, &waiters, to: store)
-                    if !batch.isEmpty, state.applied < batch.lastIndex {
-                        cached.insert(batch.slice(from: state.applied.next), at: cached.startIndex)
-                    }
                 } else {
                     try applyEntries(batch, &waiters)
                 }
-                endBatch()
-                guard isInline, state.applied < index else { continue }
-                let now = clock()
-                if let began, now > began + Self.longestTurn {
-                    return pause(before: .apply(through: index, entries: Array(cached), waiters: waiters))
+                if !batch.isEmpty, state.applied < batch.lastIndex {
+                    cached.insert(batch.slice(from: state.applied.next), at: cached.startIndex)
                 }
-                began = began ?? now
+                endBatch()
             }
             report(.input(.applied(through: index)))
         } catch let error as PostponedBatch {
@@ -546,27 +545,35 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     // MARK: Pauses on the driver's queue
 
-    /// The longest time that a state machine runs on the driver's queue without a pause, in nanoseconds.
-    private static var longestTurn: UInt64 { 10_000_000 }
-    /// The length of a pause for other work on the driver's queue, in nanoseconds.
-    private static var pauseTime: UInt64 { 1_000_000 }
-    /// The maximum size of the entries between two checks of the clock, in bytes.
-    private static var partBytes: Int { 64 << 10 }
+    var now: Instant { Instant(nanoseconds: clock()) }
 
-    /// Pauses before `rest`, so that the driver's queue can do other work. Otherwise many commands in a row could cause
-    /// an election (rule P6).
+    /// Begins to count the time of a request, and returns whether there is time for it.
+    private func beginWork() -> Bool {
+        state.budget.begin(at: now)
+        return !state.budget.isUsedUp
+    }
+
+    /// Pauses before `rest`, so that the driver's queue can do other work. Otherwise many commands or reads in a row
+    /// could cause an election (rule P6).
     private func pause(before rest: ApplyRequest) {
         state.isPaused = true
         state.held = [rest]
-        report(.input(.applied(through: state.applied)))
-        let job = ClosureJob { [self] in
-            submit(.goOn)
-            run()
+        afterHalfPause { [self] in
+            afterHalfPause { [self] in
+                submit(.goOn)
+                run()
+            }
         }
-        if let serialQueue = serialQueue as? any TimedQueue {
-            serialQueue.schedule(job, at: Instant(nanoseconds: clock()) + Self.pauseTime)
-        } else {
-            serialQueue.schedule(job)
-        }
+    }
+
+    private func afterHalfPause(_ work: @escaping @Sendable () -> Void) {
+        guard let timed = serialQueue as? any TimedQueue else { return serialQueue.schedule(ClosureJob(work)) }
+        timed.schedule(ClosureJob(work), at: now + TimeBudget.halfPause)
+    }
+
+    private func endPause() {
+        state.isPaused = false
+        state.budget.renew(at: now)
+        handleHeld()
     }
 }

@@ -112,18 +112,6 @@ struct ApplierTests {
         #expect(isAtOnce)
     }
 
-    @Test("A large batch is applied in parts (P6)")
-    func large() {
-        var builder = EntryBatchBuilder(firstIndex: 1)
-        for command in 1...2 as ClosedRange<UInt8> {
-            builder.append(.command, term: 1, payload: [UInt8](repeating: command, count: 40_000))
-        }
-        var waiters = waiters(from: 1, count: 2)
-        let isAtOnce = applier.apply(builder.finish(), &waiters)
-        #expect(!isAtOnce)
-        #expect(outputs.values == [1, 2] && reports.values == [2])
-    }
-
     @Test(
         "If the applier fails, it halts before the entry, and every waiter of the batch gets a result (C7, C11, W1)"
     )

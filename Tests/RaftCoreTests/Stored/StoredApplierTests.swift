@@ -17,13 +17,15 @@ struct StoredApplierTests {
         private let log: MemoryStorage
         private var last: LogIndex
 
-        init(_ disk: ListDisk, _ log: MemoryStorage = MemoryStorage()) throws {
+        init(
+            _ disk: ListDisk, _ log: MemoryStorage = MemoryStorage(), clock: @escaping @Sendable () -> UInt64 = { 0 }
+        ) throws {
             let machine = StoredList(disk)
             self.log = log
             last = try log.recover(.first).terms.last.index
             applier = MachineApplier(
                 machine: machine, applied: .zero, serialQueue: ManualQueue(), isInline: false, storage: log,
-                group: .first, forwarded: forwarded, store: try StateStore(opening: machine),
+                group: .first, forwarded: forwarded, store: try StateStore(opening: machine), clock: clock,
                 report: { [mail] in mail.append(.success($0)) })
             run(.apply(through: last, entries: [], waiters: WaiterQueue()))
         }
@@ -65,6 +67,10 @@ struct StoredApplierTests {
             mail.values.compactMap { if case .input(.machineHalted(let halt)) = $0 { halt } else { nil } }
         }
 
+        var reports: [LogIndex] {
+            mail.values.compactMap { if case .input(.applied(let index)) = $0 { index } else { nil } }
+        }
+
         var failures: [String] { mail.values.compactMap { if case .failure(let why) = $0 { why.reason } else { nil } } }
 
         var delays: [UInt64] {
@@ -73,6 +79,21 @@ struct StoredApplierTests {
     }
 
     private let disk = ListDisk()
+
+    @Test("A batch that takes long is committed in parts, and still halts exactly before a command that fails (C13)")
+    func longBatch() throws {
+        // Each look at the clock takes four milliseconds, so a part has three commands.
+        let time = Mutex<UInt64>(0)
+        let process = try Process(disk) {
+            time.withLock { time in
+                time += 4_000_000
+                return time
+            }
+        }
+        try process.apply(1, 2, 3, 4, 5, StoredList.poison)
+        #expect(disk.numbers == [1, 2, 3, 4, 5] && process.answers.values == [1, 2, 3, 4, 5])
+        #expect(process.reports == [0, 3, 5] && process.halts.map(\.index) == [6])
+    }
     private static let full = StorageError(.full, "no space left")
 
     private func call(_ session: SessionID, _ serial: UInt64) -> EntryExtensions {

@@ -1,0 +1,39 @@
+/// The time for which one kind of work may keep a thread that other work needs too (rule P6).
+///
+/// It counts all work in a row, however many requests that is. Time without work is given back, so work that takes less
+/// than half of the thread never uses it up.
+package struct TimeBudget: Sendable {
+    /// The time of work after which other work gets a turn, in nanoseconds.
+    package static var longestTurn: UInt64 { 10_000_000 }
+    /// Half of the pause after a turn, in nanoseconds.
+    ///
+    /// Wait for it twice. An event loop reads its sockets only when no task is due, and a single timer would be due at
+    /// once if other work followed the turn.
+    package static var halfPause: UInt64 { 500_000 }
+
+    private let limit: UInt64
+    private var used: UInt64 = 0
+    private var last = Instant.origin
+
+    package init(limit: UInt64 = TimeBudget.longestTurn) { self.limit = limit }
+
+    package var isUsedUp: Bool { used >= limit }
+
+    /// Records that work begins, after a time without any.
+    package mutating func begin(at now: Instant) {
+        used -= min(used, now - last)
+        last = now
+    }
+
+    /// Records that the thread has worked since the last call.
+    package mutating func record(at now: Instant) {
+        used += now - last
+        last = now
+    }
+
+    /// Begins a new turn, because other work has had one.
+    package mutating func renew(at now: Instant) {
+        used = 0
+        last = now
+    }
+}
