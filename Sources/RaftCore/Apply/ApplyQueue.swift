@@ -113,8 +113,9 @@ final class ApplyQueue {
         var entries: [EntryBatch] = []
         var next = passedThrough.next
         // Entries are passed in memory only if all of them are cached. Otherwise the applier reads them from storage.
-        // It also does so if it is far behind, to limit the use of memory.
-        let mayHold = backlog(&engine) < 4 * batchSize
+        // It also does so if it is far behind, so that it holds no more bytes than the cache.
+        let backlog = backlog(&engine)
+        let mayHold = backlog == 0 || backlog < 4 * batchSize && engine.log.isCached(engine.appliedIndex.next)
         while mayHold, next <= index {
             guard let batch = engine.log.cachedEntries(from: next, maxCount: min(batchSize, index - next + 1)) else {
                 entries = []

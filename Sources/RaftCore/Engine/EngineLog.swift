@@ -167,6 +167,9 @@ extension EngineLog {
         cache.entries(from: index, maxCount: maxCount, maxBytes: .max)
     }
 
+    /// Returns whether the cache has all entries from `index` on.
+    func isCached(_ index: LogIndex) -> Bool { cache.firstIndex.map { $0 <= index } ?? false }
+
     /// Returns the highest index up to which this log may match one that has the entry `theirs` (rule L6).
     func lastPossibleMatch(with theirs: LogID) -> LogIndex {
         let index = min(theirs.index, last.index)

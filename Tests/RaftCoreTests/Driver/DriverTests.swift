@@ -305,6 +305,26 @@ struct DriverTests {
         #expect(bench.reads.errors.map(\.leader?.id) == [3, 3])
     }
 
+    @Test("A state machine that is behind keeps no more entries in memory than the cache, however few they are")
+    func heldEntries() throws {
+        var options = RaftOptions()
+        options.cacheBytes = 1 << 16
+        let bench = try DriverBench(isInline: false, options: options)
+        bench.lead()
+        for _ in 0..<20 {
+            let payload = [UInt8](repeating: 1, count: 30_000)
+            bench.driver.mailbox.post(
+                proposal: CallbackProposal<Int>(payload: payload) { [all = bench.proposals] in
+                    all.append($0.map(\.output))
+                })
+            for queue in [bench.environment.driver, bench.environment.storage, bench.environment.driver] { queue.run() }
+        }
+        // Only the entries in memory can be applied now.
+        bench.storage.fail(StorageError(.damaged, "test"))
+        bench.settle()
+        #expect(bench.proposals.values == [1, 2])
+    }
+
     @Test("The state machine gets every index once and in order (C4)")
     func everyIndex() throws {
         let bench = try DriverBench()
