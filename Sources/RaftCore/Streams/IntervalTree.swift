@@ -78,14 +78,14 @@ struct IntervalTree: ~Copyable {
 
     mutating func remove(_ interval: KeyInterval) { root = Self.removing(interval, from: root) }
 
-    /// Appends the intervals that contain `key` to `found`.
-    func find(_ key: [UInt8], into found: inout [KeyInterval]) {
+    /// Appends the intervals that contain `key` to `found`. It may leave some out once `found` has `limit` elements.
+    func find(_ key: [UInt8], into found: inout [KeyInterval], limit: Int = .max) {
         var next = root
         while let node = next {
             if isBelow(key, node.interval.start) {
                 next = node.left
             } else {
-                if node.overlapsLeft { Self.findEnds(above: key, below: node.left, into: &found) }
+                if node.overlapsLeft { Self.findEnds(above: key, below: node.left, into: &found, limit: limit) }
                 if isBelow(key, node.interval.end) { found.append(node.interval) }
                 next = node.right
             }
@@ -93,10 +93,10 @@ struct IntervalTree: ~Copyable {
     }
 
     /// Appends the intervals of a subtree that end above `key`.
-    private static func findEnds(above key: [UInt8], below top: Node?, into found: inout [KeyInterval]) {
+    private static func findEnds(above key: [UInt8], below top: Node?, into found: inout [KeyInterval], limit: Int) {
         var next = top
-        while let node = next, isBelow(key, node.reach) {
-            findEnds(above: key, below: node.left, into: &found)
+        while let node = next, found.count < limit, isBelow(key, node.reach) {
+            findEnds(above: key, below: node.left, into: &found, limit: limit)
             if isBelow(key, node.interval.end) { found.append(node.interval) }
             next = node.right
         }
@@ -134,7 +134,20 @@ struct IntervalTree: ~Copyable {
 private func isBelow(_ key: [UInt8]?, _ other: [UInt8]?) -> Bool {
     guard let key else { return false }
     guard let other else { return true }
-    for position in 0..<min(key.count, other.count) where key[position] != other[position] {
+    let common = min(key.count, other.count)
+    // Clients choose the keys, and may give them a long common beginning. It is skipped in words.
+    var start = 0
+    key.withUnsafeBytes { key in
+        other.withUnsafeBytes { other in
+            while start + 8 <= common,
+                key.loadUnaligned(fromByteOffset: start, as: UInt64.self)
+                    == other.loadUnaligned(fromByteOffset: start, as: UInt64.self)
+            {
+                start += 8
+            }
+        }
+    }
+    for position in start..<common where key[position] != other[position] {
         return key[position] < other[position]
     }
     return key.count < other.count

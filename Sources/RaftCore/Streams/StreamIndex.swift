@@ -3,6 +3,10 @@ typealias StreamID = UInt64
 
 /// The streams that wait, by the change that they wait for. A command costs time only for the streams that it concerns.
 struct StreamIndex: ~Copyable {
+    /// The number of intervals from which on one command wakes all streams. Emptying the index is much faster than
+    /// removing each interval, and heartbeats may wait for it (rule P6).
+    static var maximumIntervals: Int { 2048 }
+
     private var forAnyCommand: Set<StreamID> = []
     private var byKey: [[UInt8]: Set<StreamID>] = [:]
     private var byInterval: [KeyInterval: Set<StreamID>] = [:]
@@ -46,22 +50,29 @@ struct StreamIndex: ~Copyable {
             taken += forAnyCommand
             forAnyCommand = []
         }
-        if let keys {
-            var found: [KeyInterval] = []
-            for key in keys {
-                if !byKey.isEmpty, let streams = byKey.removeValue(forKey: key) { taken += streams }
-                intervals.find(key, into: &found)
-                while let interval = found.popLast() {
-                    taken += byInterval.removeValue(forKey: interval) ?? []
-                    intervals.remove(interval)
-                }
-            }
-        } else {
+        if keys.map({ take(concernedBy: $0, into: &taken) }) != true {
             taken += byKey.values.joined()
             taken += byInterval.values.joined()
             self = StreamIndex()
         }
         if taken.count > 1 { taken.sort() }
         return taken
+    }
+
+    /// - Returns: False if it has stopped, because the keys are in too many intervals.
+    private mutating func take(concernedBy keys: [[UInt8]], into taken: inout [StreamID]) -> Bool {
+        var room = Self.maximumIntervals
+        var found: [KeyInterval] = []
+        for key in keys {
+            if !byKey.isEmpty, let streams = byKey.removeValue(forKey: key) { taken += streams }
+            intervals.find(key, into: &found, limit: room)
+            room -= found.count
+            guard room > 0 else { return false }
+            while let interval = found.popLast() {
+                taken += byInterval.removeValue(forKey: interval) ?? []
+                intervals.remove(interval)
+            }
+        }
+        return true
     }
 }

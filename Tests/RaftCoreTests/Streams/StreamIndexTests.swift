@@ -62,6 +62,21 @@ struct StreamIndexTests {
         }
     }
 
+    @Test(
+        "A key in very many intervals wakes all streams, which is faster than removing each (P6)", arguments: [-1, 0])
+    func manyIntervals(excess: Int) {
+        let count = StreamIndex.maximumIntervals + excess
+        let common = [UInt8](repeating: 7, count: 19)
+        var index = StreamIndex()
+        index.insert(0, waitingFor: .key([9]))
+        for number in 1...count {
+            let end = common + [2, UInt8(number >> 8), UInt8(number & 255)]
+            index.insert(StreamID(number), waitingFor: .keys(from: common, to: end))
+        }
+        let taken = index.take(concernedBy: [common + [1]])
+        #expect(taken == Array((excess < 0 ? 1 : 0)...StreamID(count)))
+    }
+
     @Test("The tree of intervals stays flat when they come and go in order")
     func balance() {
         let intervals = (0..<4096).map { number in
