@@ -97,7 +97,7 @@ struct ClientSessionTests {
     @Test("The bytes of unanswered requests are limited, for each connection and for all together")
     func requestBytes() throws {
         var limits = ClientLimits()
-        limits.maximumRequestBytes = 20 << 20
+        limits.maximumRequestBytes = 26 << 20
         let harness = SessionHarness(limits: limits)
         let (first, second) = try (harness.greeted(), harness.greeted())
         let large = ClientRequest.propose([UInt8](repeating: 1, count: 1 << 20))

@@ -63,7 +63,7 @@ struct ConnectionStreamsTests {
         #expect(harness.service.streams.count == 7)
         try channel.close().wait()
         harness.loop.run()
-        #expect(harness.service.streams.count == 0 && harness.hub.streamPlaces == 0 && harness.hub.requestBytes == 0)
+        #expect(harness.service.streams.count == 0 && harness.hub.streamPlaces == 0 && harness.hub.readBytes == 0)
     }
 
     @Test("The streams of a connection and of a node are limited")

@@ -15,6 +15,8 @@ package final class RequestRelay {
     /// The requests that share a connection.
     private enum Lane: Hashable {
         case common
+        /// Queries may be slow, and no command must wait behind them.
+        case queries
         /// The chunks of a backup are large, and must not delay other answers.
         case backups
         /// One change of the membership. The leader gives it up when its connection ends.
@@ -115,9 +117,10 @@ package final class RequestRelay {
     /// Returns nil if too many changes wait.
     private func lane(for request: ClientRequest) -> Lane? {
         switch request.kind {
+        case .query: return .queries
         case .backup, .backupChunk: return .backups
         case .change:
-            let waiting = links.count { $0.key.lane != .common && $0.key.lane != .backups }
+            let waiting = links.count { if case .change = $0.key.lane { true } else { false } }
             changes += 1
             return waiting < Self.maximumChanges ? .change(changes) : nil
         default: return .common

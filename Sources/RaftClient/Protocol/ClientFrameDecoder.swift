@@ -45,6 +45,12 @@ package struct ClientFrameDecoder {
     /// The number of received bytes that are not yet decoded.
     package var heldBytes: Int { buffer.readableBytes }
 
+    /// Lets go of a large buffer that has few bytes left, so that an idle connection does not keep its largest frame.
+    package mutating func freeDecodedBytes() {
+        guard buffer.storageCapacity > 16 * buffer.readableBytes + 4096 else { return }
+        buffer = buffer.readableBytes == 0 ? ByteBuffer() : buffer.withUnsafeReadableBytes { ByteBuffer(bytes: $0) }
+    }
+
     /// Whether the received bytes begin with a record of TLS. They cannot be a frame then: it would be too long.
     package var holdsTLS: Bool {
         // The record's kind, which is an alert or a handshake, and its version, which is 3.1 or later.

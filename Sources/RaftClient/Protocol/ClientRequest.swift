@@ -196,7 +196,7 @@ package struct ClientRequest: Hashable, Sendable {
     }
 
     /// Whether the node passes the request to its state machine, which may crash at it.
-    var isQuery: Bool {
+    package var isQuery: Bool {
         switch kind {
         case .query, .openStream: true
         default: false

@@ -17,6 +17,10 @@ final class ClientCall: @unchecked Sendable {
     let places: Int
     /// The share of `ClientLimits.maximumRequestBytes` that the request uses.
     let bytes: Int
+    /// Whether the request needs only the role `read`.
+    let isRead: Bool
+    /// Whether the request is a command that may take long to apply.
+    let isSlow: Bool
     private let name: String
     /// The request's number in `ClientTally`.
     private let number: Int
@@ -32,7 +36,10 @@ final class ClientCall: @unchecked Sendable {
     init(_ request: ClientRequest, id: UInt64, bytes: Int, on connection: ClientConnection) {
         self.connection = connection
         self.id = id
-        self.bytes = bytes
+        self.bytes = bytes + request.kind.overhead
+        isRead = request.kind.role == .read
+        // A member has limited the slow commands of each of its clients already.
+        isSlow = !connection.isFromMember && request.kind.command.map { connection.hub.service.isSlow($0) } == true
         relayable = connection.allowsRelay ? request : nil
         places =
             switch request.kind {
@@ -70,8 +77,16 @@ final class ClientCall: @unchecked Sendable {
             [.notLeader, .halted, .unconfirmed].contains(error.code)
         else { return answer(.error(error)) }
         connection.hub.outbox.run { [self] in
-            if !relay(to: leader) { answer(.error(error)) }
+            let start = { [self] in if !relay(to: leader) { answer(.error(error)) } }
+            if relayable?.isQuery == true { connection.relayQuery(id, start) } else { start() }
         }
+    }
+
+    /// Returns the request as a query, whose answer goes to the client.
+    func query(_ bytes: [UInt8]) -> ClientQuery {
+        ClientQuery(
+            bytes: bytes, client: ObjectIdentifier(connection), room: { self.connection.unread.room },
+            completion: { self.answer($0) { self.unread($0) } })
     }
 
     /// Passes the request on to the leader, and its answer back (rule W11). Call it on the event loop.
@@ -121,11 +136,7 @@ final class ClientCall: @unchecked Sendable {
 
     /// Answers with these bytes, unless the client has too many unread answers.
     func answerIfRoom(_ bytes: [UInt8]) {
-        guard connection.unread.hasRoom else {
-            return answer(
-                RaftError(.overloaded, "the client has too many unread answers: read them before sending more requests")
-            )
-        }
+        guard connection.unread.hasRoom else { return answer(.unreadAnswers) }
         answer(unread(bytes))
     }
 
@@ -133,6 +144,22 @@ final class ClientCall: @unchecked Sendable {
     func unread(_ bytes: [UInt8]) -> ClientResponse.Kind {
         connection.unread.add(bytes.count)
         return .bytes(bytes)
+    }
+}
+
+extension ClientRequest.Kind {
+    /// The command that the request proposes; nil for other requests.
+    var command: [UInt8]? {
+        switch self {
+        case .propose(let command), .proposeInSession(let command, _): command
+        default: nil
+        }
+    }
+
+    /// The memory that a request needs beside its frame until it is answered, in bytes.
+    fileprivate var overhead: Int {
+        // The limits for streams count this one.
+        if case .nextStreamPart = self { 0 } else { 1024 }
     }
 }
 

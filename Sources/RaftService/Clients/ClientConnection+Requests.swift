@@ -8,8 +8,10 @@ extension ClientConnection {
     /// - Parameter bytes: The size of the request's frame.
     func handle(_ request: ClientRequest, _ id: UInt64, bytes: Int) {
         let call = ClientCall(request, id: id, bytes: bytes, on: self)
+        hub.countRequest(call.bytes, isRead: call.isRead)
+        let hasRoom = hub.hasRoomForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
         inFlight += call.places
-        hub.requestBytes += call.bytes
+        if call.isSlow { countSlowCommands(1) }
         if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
         if let owner, owner.role < request.kind.role {
@@ -19,8 +21,9 @@ extension ClientConnection {
                 + "with the role \(role)"
             return call.answer(RaftError(.refused, message, outcome: .rejected))
         }
-        guard hub.requestBytes <= hub.limits.maximumRequestBytes else {
-            return call.answer(RaftError(.overloaded, "this node has too many large requests: try again later"))
+        // An open stream must not end because other requests wait.
+        guard hasRoom || request.kind.isForOpenStream else {
+            return call.answer(RaftError(.overloaded, "this node has too many unanswered requests: try again later"))
         }
         switch request.kind {
         case .propose(let command):
@@ -49,9 +52,10 @@ extension ClientConnection {
             guard let guarantee = consistency.guarantee else {
                 return call.answer(unsupported("consistency \(consistency.rawValue) of a query"))
             }
-            hub.service.query(query, guarantee, trace: call.trace, room: { call.connection.unread.room }) {
-                call.answer($0) { call.unread($0) }
-            }
+            // A member with a state answers its own clients, so that they take turns and their work ends with them.
+            let isLinearizable = guarantee == .linearizable || guarantee == .lease
+            let own = allowsRelay && isLinearizable ? .follower : guarantee
+            hub.service.query(call.query(query), own, trace: call.trace)
         case .logTime(let consistency):
             guard let guarantee = consistency.guarantee else {
                 return call.answer(unsupported("consistency \(consistency.rawValue) of the log's time"))
@@ -125,13 +129,7 @@ extension ClientConnection {
                 return call.answer(unsupported("metrics in format \(format.rawValue)"))
             }
             hub.service.metrics { call.answerIfRoom($0) }
-        case .translate(let bytes, let translation):
-            hub.service.translate(bytes, translation) { result in
-                switch result {
-                case .success(let bytes): call.answerIfRoom(bytes)
-                case .failure(let error): call.answer(RaftError(.refused, error.description, outcome: .rejected))
-                }
-            }
+        case .translate(let bytes, let translation): hub.service.translate(call.query(bytes), translation)
         case .unsupported(let kind): call.answer(unsupported("requests of kind \(kind)"))
         }
     }
@@ -142,8 +140,15 @@ extension ClientConnection {
 }
 
 extension ClientRequest.Kind {
+    fileprivate var isForOpenStream: Bool {
+        switch self {
+        case .nextStreamPart, .streamProgress, .closeStream: true
+        default: false
+        }
+    }
+
     /// The role that the owner of the client's certificate needs.
-    fileprivate var role: ClientRole {
+    var role: ClientRole {
         switch self {
         // All nodes refuse unsupported requests.
         case .query, .status, .members, .cluster, .metrics, .translate, .unsupported: .read

@@ -1,3 +1,4 @@
+import DequeModule
 import NIOCore
 import RaftClient
 import RaftCore
@@ -44,6 +45,14 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private var takenIn = 0
     /// The number of places that unanswered requests use.
     @exclusivity(unchecked) var inFlight = 0
+    /// The number of unanswered slow commands, and whether that is too many to read more.
+    @exclusivity(unchecked) private var slowCommands = 0
+    @exclusivity(unchecked) private var hasEnoughSlowCommands = false
+    /// Whether the connection has work for which `ConnectionTurns` had no time.
+    @exclusivity(unchecked) private var isWaitingForTurn = false
+    /// The queries that this node relays, and the functions that relay further ones.
+    @exclusivity(unchecked) private var relayedQueries: [UInt64] = []
+    private var queriesToRelay: Deque<(id: UInt64, start: () -> Void)> = []
     /// Whether requests that need the leader are relayed to it.
     @exclusivity(unchecked) private(set) var allowsRelay = false
     /// The owner of the client's certificate, or the member that relays. Nil for a client without TLS, and until the
@@ -135,7 +144,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         case .greeting, .leaving, .ended: false
         case .answering: true
         case .open:
-            endsReading || inFlight >= hub.limits.maximumInFlight
+            endsReading || isWaitingForTurn || hasEnoughSlowCommands || inFlight >= hub.limits.maximumInFlight
                 || outbound.readableBytes > hub.limits.pausingUnsentBytes
         }
     }
@@ -153,13 +162,48 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         return made
     }
 
+    func countSlowCommands(_ count: Int) {
+        slowCommands += count
+        hub.slowCommands += count
+        let limit = hub.limits.maximumSlowCommands
+        hasEnoughSlowCommands = slowCommands >= (hub.slowCommands < 2 * limit ? limit : 1)
+    }
+
+    /// Calls `start` when this connection has few relayed queries. The leader cannot drop those of a client that has
+    /// left, and does not know whose turn it is.
+    func relayQuery(_ id: UInt64, _ start: @escaping () -> Void) {
+        guard isOpen else { return start() }
+        guard relayedQueries.count < hub.limits.maximumRelayedQueries else { return queriesToRelay.append((id, start)) }
+        relayedQueries.append(id)
+        start()
+    }
+
+    /// Goes on with the work for which there was no time.
+    func takeTurn() {
+        isWaitingForTurn = false
+        if case .ended = phase { return closeStreams(atMost: ConnectionTurns.stepsInTurn) }
+        guard isOpen else { return }
+        process(atMost: ConnectionTurns.stepsInTurn)
+        readIfWanted()
+    }
+
+    private func waitForTurn() {
+        if !exchange(&isWaitingForTurn, with: true) { hub.turns.wait(self) }
+    }
+
     private func process() {
-        var hasFinishedFrame = false
+        // Only requests wait for a turn. A hello is cheap, and has a deadline.
+        if isOpen, !isPaused, decoder.heldBytes > 0, !hub.turns.begin() { waitForTurn() }
+        process(atMost: .max)
+    }
+
+    private func process(atMost steps: Int) {
+        var handled = 0
         do {
             while !isPaused {
                 let held = decoder.heldBytes
                 guard let message = try decoder.nextFromClient() else { break }
-                hasFinishedFrame = true
+                handled += 1
                 if let owner, let objection = hub.objection(owner) {
                     throw Goodbye(.refused, "the certificate of \(owner) is not accepted: \(objection)")
                 }
@@ -167,6 +211,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
                 case .request(let id, let request):
                     guard case .open = phase else { throw Goodbye(.format, "unexpected request before the handshake") }
                     handle(request, id, bytes: held - decoder.heldBytes)
+                    if !hub.turns.hasTime() || handled == steps, decoder.heldBytes > 0 { waitForTurn() }
                 case .hello(let hello):
                     guard case .greeting = phase else { throw Goodbye(.format, "unexpected second handshake") }
                     try answer(hello)
@@ -178,8 +223,10 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
             }
             return refuse(error as? Goodbye ?? Goodbye(.format, "\(error)"))
         }
+        decoder.freeDecodedBytes()
         // A paused connection holds the frames of one read, and the client cannot change that.
-        hub.unfinished.update(self, bytes: isPaused ? 0 : decoder.heldBytes, isNew: hasFinishedFrame)
+        let isExcused = isPaused && decoder.heldBytes <= 32 << 10
+        hub.unfinished.update(self, bytes: isExcused ? 0 : decoder.heldBytes, isNew: handled > 0)
     }
 
     private func answer(_ hello: ClientHello) throws(Goodbye) {
@@ -212,8 +259,15 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     /// Sends the answer to a call.
     func respond(_ response: ClientResponse, to call: ClientCall) {
         inFlight -= call.places
-        hub.requestBytes -= call.bytes
+        hub.countRequest(-call.bytes, isRead: call.isRead)
+        if call.isSlow { countSlowCommands(-1) }
         if !changes.isEmpty { changes[call.id] = nil }
+        if !relayedQueries.isEmpty { relayedQueries.removeAll { $0 == call.id } }
+        var response = response
+        if case .output(let bytes, _) = response.kind, bytes.count > 1024, !hub.unread.hasRoomForOutputs {
+            let message = "the command was applied, but its output was dropped: clients have too many unread answers"
+            response = ClientResponse(.error(RaftError(.tooLarge, message, outcome: .committed)))
+        }
         let size: Int
         switch response.kind {
         // These bytes were counted when they were made.
@@ -236,6 +290,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         }
         // The state machine may answer thousands of commands in a row before this tick ends.
         if outbound.readableBytes > hub.limits.pausingUnsentBytes { write() }
+        if size > 0, !hub.unread.hasRoom { hub.checkReaders() }
         let left = outbound.readableBytes
         if left > hub.limits.maximumUnsentBytes || left > hub.limits.pausingUnsentBytes && !hub.unread.hasRoom {
             return refuse(Goodbye(.overloaded, "the client does not read its answers"))
@@ -264,15 +319,22 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     /// Writes all collected answers at once, and continues reading if there is room again.
     func flush() {
         isDirty = false
-        guard case .open = phase, let context else { return }
+        guard case .open = phase, context != nil else { return }
         write()
+        while !queriesToRelay.isEmpty, relayedQueries.count < hub.limits.maximumRelayedQueries {
+            let (id, start) = queriesToRelay.removeFirst()
+            relayQuery(id, start)
+        }
         process()
         if case .open = phase, hub.isDraining { return leaveIfIdle() }
         if endsWhenIdle { leaveIfIdle() }
-        if isReadWanted, !isPaused {
-            isReadWanted = false
-            context.read()
-        }
+        readIfWanted()
+    }
+
+    private func readIfWanted() {
+        guard isReadWanted, !isPaused else { return }
+        isReadWanted = false
+        context?.read()
     }
 
     private func write() {
@@ -287,7 +349,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         var bytes = outbound
         outbound = ByteBuffer()
         context.writeAndFlush(NIOAny(bytes), promise: promise)
-        guard isOpen, outbound.capacity == 0, bytes.capacity <= 1 << 20 else { return }
+        guard isOpen, outbound.capacity == 0, bytes.capacity <= 32 << 10 else { return }
         // This allocates only if the channel still needs the bytes.
         bytes.clear()
         outbound = bytes
@@ -345,6 +407,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     private func leave(_ goodbye: Goodbye) {
         deadline?.cancel()
         phase = .leaving
+        unread.close()
         hub.leaves(self)
         hub.unfinished.remove(self)
         decoder = ClientFrameDecoder()
@@ -377,9 +440,19 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         takenIn = 0
         for giveUp in changes.values { giveUp() }
         changes = [:]
-        let streams = streams
-        self.streams = nil
-        streams?.closeAll()
+        unread.close()
+        // These calls now fail without being relayed.
+        while let query = queriesToRelay.popFirst() { query.start() }
+        streams?.end()
+        if streams != nil, !hub.turns.begin() { waitForTurn() } else { closeStreams(atMost: .max) }
         hub.ended(self)
+    }
+
+    private func closeStreams(atMost steps: Int) {
+        for _ in 0..<steps {
+            guard streams?.closeEndedStream() == true else { return streams = nil }
+            guard hub.turns.hasTime() else { break }
+        }
+        waitForTurn()
     }
 }

@@ -16,17 +16,21 @@ final class ClientConnections {
     /// The parts of streams that the sockets of all connections have not taken yet.
     let unsentParts: UnreadAnswers
     let unfinished: UnfinishedFrames
+    let turns: ConnectionTurns
     let tally: ClientTally
     let tracer: RaftTracer
     /// Returns why the owner of a certificate may not be a client, or nil.
     let objection: @Sendable (CertifiedIdentity) -> String?
 
-    // Each request uses these two variables. As in `ClientConnection`, exclusivity needs no check at run time.
+    // Each request uses these variables. As in `ClientConnection`, exclusivity needs no check at run time.
 
     /// The current limits. A connection keeps some of the values that applied when it was accepted.
     @exclusivity(unchecked) var limits: ClientLimits
-    /// The bytes of all unanswered requests.
-    @exclusivity(unchecked) var requestBytes = 0
+    /// The memory of all unanswered requests. Reads are counted apart, so that neither kind keeps the other out.
+    @exclusivity(unchecked) private(set) var requestBytes = 0
+    @exclusivity(unchecked) private(set) var readBytes = 0
+    /// The number of unanswered slow commands of all clients.
+    @exclusivity(unchecked) var slowCommands = 0
 
     /// The connections to the leader. Nil if the transport cannot relay requests.
     var relay: RequestRelay?
@@ -46,6 +50,7 @@ final class ClientConnections {
     private var drained: EventLoopPromise<Void>?
     private var drainDeadline: Scheduled<Void>?
     private var refusals = RefusalLimit()
+    private var isCheckingReaders = false
 
     init(
         service: any ClientService, limits: ClientLimits, eventLoop: any EventLoop, tracer: RaftTracer,
@@ -59,6 +64,7 @@ final class ClientConnections {
         self.tally = tally
         self.objection = objection
         outbox = ReplyOutbox(eventLoop: eventLoop)
+        turns = ConnectionTurns(on: eventLoop, longestTurn: limits.longestTurn)
         unread = UnreadAnswers(limit: limits.maximumUnreadBytes)
         unsentParts = UnreadAnswers(limit: limits.maximumUnreadBytes)
         unfinished = UnfinishedFrames(
@@ -66,6 +72,19 @@ final class ClientConnections {
     }
 
     var isDraining: Bool { drained != nil }
+
+    // MARK: Requests
+
+    func countRequest(_ bytes: Int, isRead: Bool) {
+        if isRead { readBytes += bytes } else { requestBytes += bytes }
+    }
+
+    /// Returns whether the unanswered requests of one kind are within their limit.
+    /// - Parameter isBusy: Whether the connection that asks has many of them.
+    func hasRoomForRequests(isRead: Bool, isBusy: Bool) -> Bool {
+        let limit = isRead ? limits.maximumRequestBytes / 2 : limits.maximumRequestBytes
+        return (isRead ? readBytes : requestBytes) <= (isBusy ? limit - limit / 4 : limit)
+    }
 
     // MARK: Connections
 
@@ -75,6 +94,9 @@ final class ClientConnections {
         guard sessions.count < limits.effectiveSockets else {
             throw TransportError("there are already \(sessions.count) client connections")
         }
+        // Each connection keeps a buffer as large as its largest read.
+        let allocator = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: 32 << 10)
+        channel.setOption(.recvAllocator, value: allocator).whenFailure { _ in }
         try add(ClientConnection(hub: self, address: "\(address)"), to: channel)
     }
 
@@ -151,6 +173,20 @@ final class ClientConnections {
         let sessions = dirty
         dirty = []
         for session in sessions { session.flush() }
+    }
+
+    /// Closes the connections that take none of their answers in the next two seconds, if others still need the room.
+    func checkReaders() {
+        guard !exchange(&isCheckingReaders, with: true) else { return }
+        let suspects = sessions.values.filter { !$0.unread.isEmpty }.map { ($0, $0.unread.progress) }
+        eventLoop.assumeIsolated().scheduleTask(in: .seconds(2)) { [self] in
+            isCheckingReaders = false
+            guard !unread.hasRoom else { return }
+            for (session, progress) in suspects where session.unread.progress == progress {
+                session.giveUpFrame("the client does not read its answers, and others need the room")
+            }
+            if !sessions.isEmpty { checkReaders() }
+        }
     }
 
     // MARK: Closing

@@ -1,4 +1,5 @@
 import RaftClient
+package import RaftCore
 
 /// The limits and permissions of the client listener. Each property says what happens when its limit is reached.
 package struct ClientLimits: Hashable, Sendable {
@@ -12,8 +13,18 @@ package struct ClientLimits: Hashable, Sendable {
     /// connection. A large request counts once for each 4 KiB. A request for status, members or metrics counts as a
     /// sixteenth of the limit.
     package var maximumInFlight = 4096
-    /// The maximum size of all unanswered requests together, in bytes. Further requests are refused as overloaded.
+    /// The maximum memory of all unanswered requests together, in bytes. Further requests are refused as overloaded.
+    ///
+    /// Reads have half as much again, for themselves. The last quarter of either limit is for connections with few
+    /// unanswered requests.
     package var maximumRequestBytes: Int
+    /// The number of unanswered slow commands at which the node stops reading from a connection. While all connections
+    /// together have twice as many, it stops at one.
+    package var maximumSlowCommands = 16
+    /// The maximum number of queries of one connection that a member relays at a time. Further ones wait there.
+    package var maximumRelayedQueries = 4
+    /// The time for which the requests of all connections may keep the driver's thread in a row (rule P6).
+    package var longestTurn = Duration.nanoseconds(TimeBudget.longestTurn)
     /// The maximum number of client sessions that one client uses, over all its connections. Further sessions are
     /// refused as overloaded. A client is a process on this host, or a host over TCP.
     package var maximumSessions = 1024
@@ -33,7 +44,8 @@ package struct ClientLimits: Hashable, Sendable {
     package var pausingUnsentBytes = 4 << 20
     /// The size of unsent answers, in bytes, at which a connection is closed, because its client reads too slowly.
     package var maximumUnsentBytes = 256 << 20
-    /// The maximum size of unsent answers of all connections together, in bytes. Further queries fail as overloaded.
+    /// The maximum size of unsent answers of all connections together, in bytes. Further queries fail as overloaded,
+    /// and connections that take no answers are closed. Outputs have half as much again, and are then dropped.
     ///
     /// The parts of streams have the same room again. When it is used up, connections that take none are closed.
     package var maximumUnreadBytes = 64 << 20
@@ -55,7 +67,7 @@ package struct ClientLimits: Hashable, Sendable {
     package init(maximumCommandBytes: Int = 4 << 20) {
         maximumFrameBytes = maximumCommandBytes + ClientProtocol.margin
         maximumUnfinishedBytes = max(64 << 20, 4 * maximumFrameBytes)
-        maximumRequestBytes = 4 * maximumUnfinishedBytes
+        maximumRequestBytes = maximumUnfinishedBytes
     }
 
     /// Creates limits for a node with these options.

@@ -28,15 +28,11 @@ package protocol ClientService: Sendable {
         _ session: SessionID, trace: TraceContext?,
         completion: @escaping @Sendable (Result<Void, RaftError>) -> Void)
 
+    /// Returns whether a command may take long to apply.
+    func isSlow(_ command: [UInt8]) -> Bool
+
     /// Runs a query on the state machine.
-    /// - Parameters:
-    ///   - room: Called just before the state machine answers. If it reports that the answer does not fit, the query
-    ///     fails as overloaded.
-    ///   - completion: May run on the state machine's queue, so it must be short.
-    func query(
-        _ query: [UInt8], _ guarantee: ReadGuarantee, trace: TraceContext?,
-        room: @escaping @Sendable () -> AnswerRoom,
-        completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void)
+    func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?)
 
     /// Opens a stream, on any member.
     /// - Parameter hasRoom: Called just before the state machine is asked for a part.
@@ -47,10 +43,8 @@ package protocol ClientService: Sendable {
     /// Estimates the log's time, on any member, as soon as its state is as fresh as `guarantee` says.
     func logTime(_ guarantee: ReadGuarantee, completion: @escaping @Sendable (Result<Duration, RaftError>) -> Void)
 
-    /// Translates between JSON and the state machine's codec.
-    func translate(
-        _ bytes: [UInt8], _ translation: ClientRequest.Translation,
-        completion: @escaping @Sendable (Result<[UInt8], CommandRefused>) -> Void)
+    /// Translates between JSON and the state machine's codec, in turn with slow queries.
+    func translate(_ request: ClientQuery, _ translation: ClientRequest.Translation)
 
     func status(completion: @escaping @Sendable (RaftStatus) -> Void)
 

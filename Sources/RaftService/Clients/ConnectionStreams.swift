@@ -32,6 +32,8 @@ final class ConnectionStreams {
     private let hub: ClientConnections
     private let unsent: UnreadAnswers
     private var entries: [UInt64: Entry] = [:]
+    /// The streams of a connection that has ended, until they are closed.
+    private var ended: [Entry] = []
     private var lastNumber: UInt64 = 0
     private var places = 0
     /// The streams that have a request and may have a part, for which there was no room.
@@ -95,16 +97,29 @@ final class ConnectionStreams {
     /// Closes a stream. A request that waits for it is answered with `error`.
     func close(_ number: UInt64, with error: RaftError = .streamClosed) {
         guard let entry = entries.removeValue(forKey: number) else { return }
+        if blocked.count > 2 * entries.count + 64 { blocked = blocked.filter { entries[$0] != nil } }
+        close(entry, with: error)
+    }
+
+    private func close(_ entry: Entry, with error: RaftError) {
         places -= entry.places
         hub.streamPlaces -= entry.places
-        if blocked.count > 2 * entries.count + 64 { blocked = blocked.filter { entries[$0] != nil } }
         entry.stream.close()
         entry.call?.answer(.error(error))
     }
 
-    /// Closes all streams, because the connection has ended.
-    func closeAll() {
-        for number in Array(entries.keys) { close(number) }
+    /// Closes one stream after `end`, or returns false if none is left.
+    func closeEndedStream() -> Bool {
+        guard let entry = ended.popLast() else { return false }
+        close(entry, with: .streamClosed)
+        return true
+    }
+
+    /// Sends no more parts, because the connection has ended. Closing all streams at once could take too long.
+    func end() {
+        ended = Array(entries.values)
+        entries = [:]
+        blocked = []
         unsent.remove(collected)
         collected = 0
         timer?.cancel()

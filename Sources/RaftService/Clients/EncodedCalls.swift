@@ -11,7 +11,9 @@ struct EncodedCalls: Sendable {
         @Sendable ([UInt8], SessionCall?, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion) -> Void
     /// Calls back with a copy of the state machine. Where only the leader may answer, the other nodes of a daemon
     /// name it. An embedded node asks it, as for the reads of its own program.
-    let read: @Sendable (ReadGuarantee, TraceContext?, @escaping ReadCompletion) -> Void
+    let read: @Sendable (ReadGuarantee, TraceContext?, ReaderPool.Client, @escaping ReadCompletion) -> Void
+    /// Returns whether an encoded command may take long to apply.
+    let isSlow: @Sendable (UnsafeRawBufferPointer) -> Bool
 
     init<Machine>(_ raft: Raft<Machine>) {
         // The calls of a daemon's clients run no generic code, which would take longer than the rest of a call.
@@ -24,7 +26,8 @@ struct EncodedCalls: Sendable {
 
     private init(erased raft: Raft<AnyStateMachine>) {
         propose = { raft.proposeForClient($0, as: $1, trace: $2, completion: $3) }
-        read = { raft.readForClient($0, trace: $1, completion: $2) }
+        read = { raft.readForClient($0, trace: $1, client: $2, completion: $3) }
+        isSlow = raft.isSlowCommand
     }
 
     private init<Machine>(typed raft: Raft<Machine>) {
@@ -33,9 +36,10 @@ struct EncodedCalls: Sendable {
                 completion(result.flatMap { Self.encode($0.output, at: $0.index, of: Machine.self) })
             }
         }
-        read = { guarantee, trace, completion in
-            raft.read(guarantee, trace: trace) { completion($0.map { AnyStateMachine($0) }) }
+        read = { guarantee, trace, client, completion in
+            raft.read(guarantee, trace: trace, client: client) { completion($0.map { AnyStateMachine($0) }) }
         }
+        isSlow = raft.isSlowCommand
     }
 
     private static func encode<Machine: StateMachine>(

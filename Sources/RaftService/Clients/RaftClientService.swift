@@ -12,8 +12,9 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     private let json: JSONTranslator?
     private let bodies: BackupBodies<Machine>
     private let reports: NodeMetrics
-    /// The thread for answers that take long to make, and for large commands.
-    private let answerer = WorkerThread(name: "raft-answers")
+    private let queries: QueryRunner
+    /// The thread that decodes large commands. It does nothing else, so that no command waits for a query.
+    private let decoder = WorkerThread(name: "raft-commands")
 
     init(raft: Raft<Machine>, json: JSONTranslator? = nil, metrics: NodeMetrics) {
         self.raft = raft
@@ -21,6 +22,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         self.json = json
         reports = metrics
         bodies = BackupBodies(raft: raft)
+        queries = QueryRunner(in: raft.host.environment)
     }
 
     var machineName: String { json?.name ?? "" }
@@ -31,7 +33,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
     ) {
         // Decoding a large command takes long, and the driver has other work.
-        if command.count > 1 << 16, answerer.schedule({ [calls] in calls.propose(command, call, trace, completion) }) {
+        if command.count > 1 << 16, decoder.schedule({ [calls] in calls.propose(command, call, trace, completion) }) {
             return
         }
         calls.propose(command, call, trace, completion)
@@ -50,33 +52,15 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         raft.closeSession(session, trace: trace, completion: completion)
     }
 
-    func query(
-        _ query: [UInt8], _ guarantee: ReadGuarantee, trace: TraceContext?,
-        room: @escaping @Sendable () -> AnswerRoom,
-        completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void
-    ) {
-        @Sendable func answer(from machine: AnyStateMachine) {
-            guard room() != .none else {
-                let message = "the client has too many unread answers: read them before sending more requests"
-                return completion(.failure(RaftError(.overloaded, message)))
-            }
-            completion(Result { try machine.answer(query) }.mapError { RaftError(refusal: $0) })
-        }
-        calls.read(guarantee, trace) { [answerer, isStored = raft.isStored] result in
+    func isSlow(_ command: [UInt8]) -> Bool { command.withUnsafeBytes { calls.isSlow($0) } }
+
+    func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?) {
+        calls.read(guarantee, trace, query.client) { [queries, isStored = raft.isStored] result in
             switch result {
             // This is a reader's thread already.
-            case .success(let machine) where isStored: answer(from: machine)
-            case .success(let machine):
-                // A list request of thirty bytes may ask for ten thousand entries. If the query is slow, or many
-                // answers were made already, this one is made on another thread, because the driver has other work.
-                let room = room()
-                do {
-                    if room == .plenty, let answer = try machine.answer(query, unlessSlow: true) {
-                        return completion(.success(answer))
-                    }
-                } catch { return completion(.failure(RaftError(refusal: error))) }
-                if room == .none || !answerer.schedule({ answer(from: machine) }) { answer(from: machine) }
-            case .failure(let error): completion(.failure(error))
+            case .success(let machine) where isStored: query.answer(from: machine)
+            case .success(let machine): queries.answer(query, from: machine)
+            case .failure(let error): query.completion(.failure(error))
             }
         }
     }
@@ -98,14 +82,14 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
             })
     }
 
-    func translate(
-        _ bytes: [UInt8], _ translation: ClientRequest.Translation,
-        completion: @escaping @Sendable (Result<[UInt8], CommandRefused>) -> Void
-    ) {
-        guard let json else { return completion(.failure(CommandRefused("this node cannot translate JSON"))) }
+    func translate(_ request: ClientQuery, _ translation: ClientRequest.Translation) {
+        @Sendable func refuse(_ reason: String) -> RaftError { RaftError(.refused, reason, outcome: .rejected) }
+        guard let json else { return request.completion(.failure(refuse("this node cannot translate JSON"))) }
         // Translating a long text takes time.
-        answerer.schedule {
-            completion(Result { () throws(CommandRefused) in try json.translate(bytes, translation) })
+        queries.run(for: request.client) {
+            guard request.room() != .none else { return request.completion(.failure(.unreadAnswers)) }
+            let result = Result { () throws(CommandRefused) in try json.translate(request.bytes, translation) }
+            request.completion(result.mapError { refuse($0.description) })
         }
     }
 
@@ -161,7 +145,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
         if isStale { return offer(attempts: 3, completion) }
         // A deposed leader that does not know it yet may lack acknowledged writes (rule R1).
-        calls.read(.linearizable, nil) { [self] result in
+        calls.read(.linearizable, nil, nil) { [self] result in
             switch result {
             case .success: offer(attempts: 3, completion)
             case .failure(let error): completion(.failure(error))

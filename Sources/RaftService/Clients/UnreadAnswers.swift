@@ -7,6 +7,8 @@ import Synchronization
 /// unread.
 final class UnreadAnswers: Sendable {
     private let bytes = Atomic<Int>(0)
+    private let removals = Atomic<Int>(0)
+    private let isClosed = Atomic<Bool>(false)
     private let limit: Int
     private let all: UnreadAnswers?
 
@@ -24,8 +26,18 @@ final class UnreadAnswers: Sendable {
     /// Whether there is room, if the last part of the common room is kept for connections without unread bytes.
     var hasFairRoom: Bool { hasRoom && (isEmpty || (all?.room ?? .plenty) == .plenty) }
 
+    /// Whether there is room even for outputs, which cannot wait and cannot be asked for again.
+    var hasRoomForOutputs: Bool { bytes.load(ordering: .relaxed) < limit + limit / 2 }
+
+    /// A number that changes whenever bytes are read.
+    var progress: Int { removals.load(ordering: .relaxed) }
+
+    /// Leaves no room from now on, because the client has left. So no more work is done for its queries.
+    func close() { isClosed.store(true, ordering: .relaxed) }
+
     /// The room that is left, both for this connection and for all together.
     var room: AnswerRoom {
+        if isClosed.load(ordering: .relaxed) { return .none }
         let held = bytes.load(ordering: .relaxed)
         let own: AnswerRoom = held >= limit ? .none : held > limit / 16 ? .little : .plenty
         return min(own, all?.room ?? .plenty)
@@ -38,6 +50,7 @@ final class UnreadAnswers: Sendable {
 
     func remove(_ count: Int) {
         bytes.subtract(count, ordering: .relaxed)
+        removals.wrappingAdd(count, ordering: .relaxed)
         all?.remove(count)
     }
 }

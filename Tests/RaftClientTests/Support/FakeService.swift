@@ -13,6 +13,8 @@ final class FakeService: ClientService {
         var isEcho = false
         var proposals: [(command: [UInt8], completion: @Sendable (ProposalResult) -> Void)] = []
         var queries: [(query: [UInt8], guarantee: ReadGuarantee)] = []
+        /// Nil while queries are answered at once.
+        var heldQueries: [ClientQuery]?
         var bootstraps: [[NodeID: [String]]] = []
         var changes: [(changes: [MembershipChange], expected: LogID?)] = []
         var isHoldingChanges = false
@@ -28,6 +30,7 @@ final class FakeService: ClientService {
     let streams = StreamHub { _ in }
 
     let machineName = "keyvalue"
+    static let slowCommand = Array("slow".utf8)
 
     init(echo: Bool = false) { state.withLock { $0.isEcho = echo } }
 
@@ -81,12 +84,18 @@ final class FakeService: ClientService {
         completion(.success(()))
     }
 
-    func query(
-        _ query: [UInt8], _ guarantee: ReadGuarantee, trace: TraceContext?, room: @escaping @Sendable () -> AnswerRoom,
-        completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void
-    ) {
-        state.withLock { $0.queries.append((query, guarantee)) }
-        completion(.success(query))
+    func isSlow(_ command: [UInt8]) -> Bool { command == Self.slowCommand }
+
+    /// Stops answering queries.
+    func holdQueries() { state.withLock { $0.heldQueries = [] } }
+    var heldQueries: [ClientQuery] { state.withLock { $0.heldQueries ?? [] } }
+
+    func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?) {
+        let isHeld = state.withLock { state in
+            state.queries.append((query.bytes, guarantee))
+            return state.heldQueries?.append(query) != nil
+        }
+        if !isHeld { query.completion(.success(query.bytes)) }
     }
 
     func openStream(
@@ -102,11 +111,8 @@ final class FakeService: ClientService {
         completion(.success(.seconds(3)))
     }
 
-    func translate(
-        _ bytes: [UInt8], _ translation: ClientRequest.Translation,
-        completion: @escaping @Sendable (Result<[UInt8], CommandRefused>) -> Void
-    ) {
-        completion(.failure(CommandRefused("nothing here has a state machine")))
+    func translate(_ request: ClientQuery, _ translation: ClientRequest.Translation) {
+        request.completion(.failure(RaftError(.refused, "nothing here has a state machine", outcome: .rejected)))
     }
 
     /// Delays status and metrics until `answerReports` is called.

@@ -86,16 +86,49 @@ struct CostlyRequestTests {
             let query = try KeyValueQuery.range(RangeRequest(.all)).encoded()
             func thread(_ room: AnswerRoom) async -> pthread_t {
                 await withCheckedContinuation { continuation in
-                    service.query(query, .stale, trace: nil, room: { room }) { _ in
-                        continuation.resume(returning: pthread_self())
-                    }
+                    let query = ClientQuery(
+                        bytes: query, client: nil, room: { room },
+                        completion: { _ in continuation.resume(returning: pthread_self()) })
+                    service.query(query, .stale, trace: nil)
                 }
             }
-            let (driver, again, other) = await (thread(.plenty), thread(.plenty), thread(.little))
-            #expect(driver == again && driver != other)
+            let (driver, quick) = await (thread(.plenty), thread(.little))
+            #expect(driver != quick)
             let puts = try (0..<300).map { try KeyValueCommand.put(key: Array("\($0)".utf8), value: []).encoded() }
             _ = try await node.raft.propose(batch: puts)
-            #expect(await thread(.plenty) == other)
+            #expect(await ![driver, quick].contains(thread(.plenty)))
+        }
+    }
+
+    @Test("Neither a large command nor a quick query waits for a slow query, which then sees the newest state")
+    func behindSlowQuery() async throws {
+        try await withNode { node, service in
+            let puts = try (0..<300).map { try KeyValueCommand.put(key: Array("\($0)".utf8), value: []).encoded() }
+            _ = try await node.raft.propose(batch: puts)
+            let answers = AsyncStream.makeStream(of: Int.self)
+            func ask(_ span: KeySpan, then: @escaping @Sendable () -> Void = {}) throws {
+                let query = ClientQuery(
+                    bytes: try KeyValueQuery.range(RangeRequest(span)).encoded(), client: nil, room: { .little },
+                    completion: { result in
+                        then()
+                        let answer = try? result.get().withUnsafeBytes { try KeyValueAnswer(decoding: $0) }
+                        if case .range(let range)? = answer { answers.continuation.yield(range.count) }
+                    })
+                service.query(query, .linearizable, trace: nil)
+            }
+            let gate = Gate()
+            try ask(.all) { gate.run() }
+            gate.waitUntilReached()
+            try ask(.all)
+            let large = try KeyValueCommand.put(key: [1], value: [UInt8](repeating: 0, count: 100_000)).encoded()
+            await withCheckedContinuation { continuation in
+                service.propose(large, as: nil, trace: nil) { _ in continuation.resume() }
+            }
+            try ask(.key([1]))
+            var counts = answers.stream.makeAsyncIterator()
+            #expect(await counts.next() == 1)
+            gate.open()
+            #expect(await [counts.next(), counts.next()] == [300, 301])
         }
     }
 

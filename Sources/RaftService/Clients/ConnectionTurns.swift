@@ -1,0 +1,59 @@
+import DequeModule
+import NIOCore
+import RaftCore
+
+/// Limits the time that client connections take on the driver's event loop, and lets them take turns (rule P6).
+///
+/// One read can have thousands of requests, and one connection can end with thousands of streams. Used on the event
+/// loop.
+final class ConnectionTurns {
+    /// The number of requests, or of streams to close, after which the next waiting connection has its turn.
+    static let stepsInTurn = 16
+
+    private let eventLoop: any EventLoop
+    // Each request uses these. As in `ClientConnection`, exclusivity needs no check at run time.
+    @exclusivity(unchecked) private var budget: TimeBudget
+    @exclusivity(unchecked) private var waiting: Deque<ClientConnection> = []
+    private var isScheduled = false
+
+    init(on eventLoop: any EventLoop, longestTurn: Duration) {
+        self.eventLoop = eventLoop
+        budget = TimeBudget(limit: longestTurn.nanoseconds)
+    }
+
+    /// Returns whether a connection may begin to work now. If not, it must call `wait`.
+    func begin() -> Bool {
+        guard waiting.isEmpty else { return false }
+        budget.begin(at: now)
+        return !budget.isUsedUp
+    }
+
+    /// Counts a step of work, and returns whether there is time for another one.
+    func hasTime() -> Bool {
+        budget.record(at: now)
+        return !budget.isUsedUp
+    }
+
+    /// Has `takeTurn` of a connection called, after the driver and the other waiting connections have had theirs.
+    func wait(_ connection: ClientConnection) {
+        waiting.append(connection)
+        if !isScheduled { pause() }
+    }
+
+    private var now: Instant { Instant(nanoseconds: eventLoop.now.uptimeNanoseconds) }
+
+    private func pause() {
+        isScheduled = true
+        let half = TimeAmount.nanoseconds(Int64(TimeBudget.halfPause))
+        eventLoop.assumeIsolated().scheduleTask(in: half) { [self] in
+            _ = eventLoop.assumeIsolated().scheduleTask(in: half) { [self] in resume() }
+        }
+    }
+
+    private func resume() {
+        budget.renew(at: now)
+        repeat { waiting.popFirst()?.takeTurn() } while !waiting.isEmpty && hasTime()
+        isScheduled = false
+        if !waiting.isEmpty { pause() }
+    }
+}

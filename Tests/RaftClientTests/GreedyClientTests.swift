@@ -1,0 +1,127 @@
+import NIOCore
+import NIOEmbedded
+import RaftClient
+import RaftCore
+import Testing
+
+@testable import RaftService
+
+@Suite("One client connection does not stop the others")
+struct GreedyClientTests {
+    private func errors(_ harness: SessionHarness, on channel: EmbeddedChannel) throws -> [RaftError] {
+        harness.loop.run()
+        return try harness.received(on: channel).messages.compactMap { message in
+            guard case .response(_, let response) = message, case .error(let error) = response.kind else { return nil }
+            return error
+        }
+    }
+
+    @Test("A connection has few slow commands at the node, so that a command of another one comes soon (P6)")
+    func slowCommands() throws {
+        let harness = SessionHarness()
+        let (greedy, other) = try (harness.greeted(), harness.greeted())
+        try harness.send(Array(repeating: .propose(FakeService.slowCommand), count: 100), on: greedy)
+        try harness.send([.propose([1])], on: other)
+        #expect(harness.service.waiting == Array(repeating: FakeService.slowCommand, count: 16) + [[1]])
+        for _ in 0..<101 {
+            harness.service.answerNext()
+            harness.loop.run()
+        }
+        #expect(try harness.received(on: greedy).messages.count == 100 && harness.hub.slowCommands == 0)
+    }
+
+    @Test("While many slow commands wait, each further connection has one")
+    func manyConnections() throws {
+        let harness = SessionHarness()
+        for _ in 0..<5 {
+            try harness.send(Array(repeating: .propose(FakeService.slowCommand), count: 20), on: try harness.greeted())
+        }
+        #expect(harness.service.waiting.count == 2 * 16 + 3)
+    }
+
+    @Test("When their time is used up, connections take turns after a pause (P6)")
+    func turns() throws {
+        var limits = ClientLimits()
+        limits.longestTurn = .zero
+        let harness = SessionHarness(limits: limits)
+        let (greedy, other) = try (harness.greeted(), harness.greeted())
+        try harness.send(Array(repeating: .propose([1]), count: 3), on: greedy)
+        try harness.send([.propose([2])], on: other)
+        #expect(harness.service.waiting.isEmpty)
+        harness.loop.advanceTime(by: .milliseconds(1))
+        #expect(harness.service.waiting == [[1]])
+        harness.loop.advanceTime(by: .milliseconds(10))
+        #expect(harness.service.waiting == [[1], [2], [1], [1]])
+    }
+
+    @Test("The streams of a connection that has ended are closed in turns (P6)")
+    func closingStreams() throws {
+        var limits = ClientLimits()
+        limits.longestTurn = .zero
+        let harness = SessionHarness(limits: limits)
+        let channel = try harness.greeted()
+        var query: [UInt8] = []
+        try Tape.encodeQuery(0, into: &query)
+        try harness.send(Array(repeating: ClientRequest(.openStream(query, .linearizable)), count: 5), on: channel)
+        harness.loop.advanceTime(by: .milliseconds(10))
+        try channel.close().wait()
+        harness.loop.advanceTime(by: .milliseconds(2))
+        #expect(harness.service.streams.count == 3)
+        harness.loop.advanceTime(by: .milliseconds(10))
+        #expect(harness.service.streams.count == 0 && harness.hub.streamPlaces == 0 && harness.hub.readBytes == 0)
+    }
+
+    @Test("No work is done for the queries of a client that has left")
+    func leftQueries() throws {
+        let harness = SessionHarness()
+        let channel = try harness.greeted()
+        harness.service.holdQueries()
+        try harness.send([.query([1])], on: channel)
+        #expect(harness.service.heldQueries.map { $0.room() } == [.plenty])
+        try channel.close().wait()
+        harness.loop.run()
+        #expect(harness.service.heldQueries.map { $0.room() } == [AnswerRoom.none])
+    }
+
+    @Test("Waiting queries keep out no command, and no query of a connection that has few")
+    func manyQueries() throws {
+        var limits = ClientLimits()
+        limits.maximumRequestBytes = 1 << 20
+        let harness = SessionHarness(limits: limits)
+        let (greedy, other) = try (harness.greeted(), harness.greeted())
+        harness.service.holdQueries()
+        try harness.send(Array(repeating: .query([1]), count: 2000), on: greedy)
+        #expect(try errors(harness, on: greedy).count > 1600)
+        try harness.send([.query([2]), .propose([UInt8](repeating: 3, count: 900_000))], on: other)
+        #expect(try errors(harness, on: other).isEmpty)
+    }
+
+    @Test("Outputs that no client reads are bounded, and their connections make room for others (W1)")
+    func unreadOutputs() throws {
+        var limits = ClientLimits()
+        limits.maximumUnreadBytes = 1 << 20
+        let harness = SessionHarness(limits: limits)
+        let deaf = try (0..<5).map { _ in try harness.greeted() }
+        let other = try harness.greeted()
+        for channel in deaf + [other] {
+            channel.isWritable = channel === other
+            try harness.send([.propose([1])], on: channel)
+            harness.service.answerNext(.success(([UInt8](repeating: 1, count: 500_000), 1)))
+        }
+        #expect(try errors(harness, on: other).map(\.outcome) == [.committed])
+        harness.loop.advanceTime(by: .seconds(10))
+        #expect(harness.hub.unread.hasRoom && other.isActive && !deaf[0].isActive)
+    }
+
+    @Test("A member that may relay a query tries to answer it itself (W11)")
+    func ownQueries() throws {
+        let harness = SessionHarness()
+        for isDirect in [true, false] {
+            let channel = try harness.accept()
+            try harness.send(ClientHello(maximumFrameLength: 1 << 20, isDirect: isDirect), on: channel)
+            harness.loop.run()
+            try harness.send([.query([1])], on: channel)
+        }
+        #expect(harness.service.queries.map(\.guarantee) == [.linearizable, .follower])
+    }
+}
