@@ -162,7 +162,7 @@ let development: [Target] = [
     tests(
         "RaftTransportUnixTests", ["RaftTransportUnix", "TCPTransportExample", "RaftProof", "TestHelpers"],
         exclude: ["Golden"]),
-    tests("RaftTLSTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers"]),
+    tests("RaftTLSTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftTracingTests", ["RaftTracingJournald", "RaftTracingSpans", "TestHelpers"]),
     tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
     tests("RaftServiceTests", ["RaftService", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", metricsTestKit]),

@@ -104,7 +104,7 @@ import RaftCore
             let gate = TLSGate(
                 tls, certificates, verification: verification, expiry: expiry, replacements: replacements,
                 listener: listener)
-            return [tls, gate]
+            return [tls, WriteSplitter(), gate]
         }
 
         // MARK: Loading
