@@ -16,7 +16,7 @@
 
         /// The sums over all connections.
         var openCalls = 0
-        var receivedBytes = 0
+        var requestBytes = RequestBytes()
         private(set) var unsentBytes = 0
 
         private var connections: [ObjectIdentifier: Connection] = [:]
@@ -29,8 +29,8 @@
             self.loop = loop
             self.node = LoopNode(node, on: loop)
             batches = Batches(self.node, options.limits)
-            worker = Worker(on: loop, options.limits)
-            watches = WatchHub(self.node)
+            worker = Worker(self.node)
+            watches = WatchHub(self.node, options.limits)
             self.node.followLeadership { [batches] in batches.repeatNow() }
         }
 
@@ -82,7 +82,8 @@
 
         /// Checks a new call, and gives it its handler if its requests are a stream.
         func open(_ call: Call) throws {
-            guard openCalls <= options.limits.calls else { throw EtcdError.tooManyRequests }
+            let limit = Limits.share(of: options.limits.calls, holdingLittle: call.connection.calls.count <= 16)
+            guard openCalls <= limit else { throw EtcdError.tooManyRequests }
             try call.require(call.method.role)
             if call.requiresLeader, node.isKnown, !node.hasLeader { throw EtcdError.noLeader }
             switch call.method {

@@ -5,29 +5,50 @@
     struct Limits: Sendable {
         /// The number of open calls of one connection, and of all connections.
         var callsOfConnection = 4096
-        var calls = 1 << 17
-        /// The size of requests that are incomplete, or that their stream has not taken yet.
-        var receivedBytesOfConnection = 128 << 20
-        var receivedBytes = 256 << 20
-        /// The number and the size of requests that wait for the node. They count also after their client has left.
-        /// Those that wait for the worker may have the same size again.
-        var pendingRequests = 1 << 16
-        var pendingBytes = 256 << 20
+        var calls = 80_000
+        /// The memory of commands that are incomplete or wait for their output, also after their client has left.
+        var commandBytes = 160 << 20
+        /// The memory of other requests that wait: for the node, for the worker, or in their stream.
+        var readBytes = 48 << 20
+        /// The weight of the commands that are at the node: see ``CommandWindow``.
+        var commandWeight = 128 << 20
         /// The size of unsent replies above which no further ones are made.
         var unsentBytesOfCall = 64 << 10
         var unsentBytesOfConnection = 32 << 20
-        var unsentBytes = 256 << 20
-        /// The size of the items in the reply to one read.
-        var replyBytes = 512 << 20
-        /// The memory for watches. Each counts with its span and 256 bytes.
+        var unsentBytes = 128 << 20
+        /// The encoded size of the list in one reply. The items of a reply that is made in one piece have an eighth.
+        var replyBytes = 128 << 20
+        /// The size of the events of one revision for one watch.
+        var revisionBytes = 32 << 20
+        /// The memory for watches. Each counts with its span and 512 bytes.
         var watchBytesOfCall = 32 << 20
-        var watchBytes = 128 << 20
+        var watchBytes = 96 << 20
+        /// The number of requests that a client of HTTP/1 may send before their turn.
+        var pipelinedRequests = 64
 
+        /// The time after which reads, replies and watches let other work of the event loop go first.
+        var turn = TimeAmount.milliseconds(5)
         /// The time for which a request is repeated if its client names none.
         var patience = TimeAmount.seconds(7)
         /// The time in which a request must be complete, and in which a client at its limit must read something.
         var stall = TimeAmount.seconds(30)
         /// The time after which an HTTP/1 connection without requests is closed.
         var idle = TimeAmount.minutes(10)
+
+        /// Returns the part of a common limit that a connection may fill. The last quarter is for those that hold little.
+        static func share(of limit: Int, holdingLittle: Bool) -> Int { holdingLittle ? limit : limit - limit / 4 }
+    }
+
+    /// The memory of waiting requests. Commands and reads are counted apart, so that neither keeps the other out.
+    struct RequestBytes: Equatable {
+        enum Kind { case commands, reads }
+
+        var commands = 0
+        var reads = 0
+
+        subscript(kind: Kind) -> Int {
+            get { kind == .commands ? commands : reads }
+            set { if kind == .commands { commands = newValue } else { reads = newValue } }
+        }
     }
 #endif

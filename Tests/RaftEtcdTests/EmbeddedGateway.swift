@@ -40,7 +40,10 @@
                 gateway.server.stop()
                 gateway.advance(by: .seconds(10))
                 let server = gateway.server
-                let held = [server.openCalls, server.receivedBytes, server.unsentBytes, server.watches.bytes]
+                let held = [
+                    server.openCalls, server.requestBytes.commands, server.requestBytes.reads, server.unsentBytes,
+                    server.watches.bytes, server.batches.window.weight,
+                ]
                 #expect(held.allSatisfy { $0 == 0 }, "\(held)")
             }
             try body(gateway, try gateway.connect())
@@ -57,10 +60,11 @@
             repeat { loop.run() } while clients.map({ $0.carryBytes() }).contains(true)
         }
 
-        /// Does all jobs of the worker.
-        func work() {
+        /// Does the jobs of the worker.
+        func work(atMost count: Int = .max) {
             settle()
-            while let job = offloaded.popLast() {
+            for _ in 0..<count {
+                guard let job = offloaded.popLast() else { return }
                 job()
                 settle()
             }

@@ -91,7 +91,7 @@
 
         @Test("Half requests are bounded in size and in time, and so is a connection that says nothing")
         func halfRequests() throws {
-            try EmbeddedGateway.run(with: { $0.limits.receivedBytes = 1500 }) { gateway, client in
+            try EmbeddedGateway.run(with: { $0.limits.commandBytes = 4000 }) { gateway, client in
                 let silent = try gateway.connect(http2: false)
                 let streams = try (0..<2).map { _ in try client.open("KV/Put") }
                 for stream in streams {
@@ -99,7 +99,7 @@
                     gateway.settle()
                 }
                 #expect(streams.map(\.failure) == [nil, .tooManyRequests])
-                try client.put("a")
+                try gateway.connect().put("a")
                 gateway.advance(by: .seconds(31))
                 #expect(streams[0].failure?.code == .deadlineExceeded && gateway.server.openCalls == 0)
                 #expect(client.socket.isActive && !silent.socket.isActive)
@@ -108,7 +108,7 @@
 
         @Test("Requests that wait for the node are bounded")
         func pending() throws {
-            try EmbeddedGateway.run(with: { $0.limits.pendingRequests = 2 }) { _, client in
+            try EmbeddedGateway.run(with: { $0.limits.commandBytes = 5000 }) { _, client in
                 let streams = try (0..<3).map { _ in try client.open("KV/Put", PBPut("a")) }
                 #expect(streams.count { $0.failure == .tooManyRequests } == 1)
                 try client.put("a")
@@ -117,7 +117,7 @@
 
         @Test("Requests that wait for the worker are bounded")
         func pendingWork() throws {
-            try EmbeddedGateway.run(with: { $0.limits.pendingBytes = 1500 }) { gateway, client in
+            try EmbeddedGateway.run(with: { $0.limits.readBytes = 7000 }) { gateway, client in
                 var range = PBRange()
                 (range.key, range.rangeEnd) = (Data(repeating: 1, count: 1000), data("z"))
                 let read = PBTxn.with { $0.success = [.with { $0.requestRange = range }] }

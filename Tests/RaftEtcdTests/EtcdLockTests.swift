@@ -52,7 +52,7 @@
 
         @Test("Waiters and observers count as watches")
         func watchLimit() throws {
-            try EmbeddedGateway.run(with: { $0.limits.watchBytes = 300 }) { gateway, client in
+            try EmbeddedGateway.run(with: { $0.limits.watchBytes = 600 }) { gateway, client in
                 try client.call("Lock/Lock", candidate(0))
                 #expect(try client.open("Lock/Lock", candidate(0)).failure == .tooManyRequests)
                 #expect(gateway.cluster.machine.count == 1)

@@ -15,6 +15,9 @@
             let call: Call?
             let deadline: NIODeadline
             let bytes: Int
+            let kind: RequestBytes.Kind
+            /// The share of the ``CommandWindow`` that it has.
+            var weight = 0
             let done: (Result<Value, EtcdError>) -> Void
         }
 
@@ -23,6 +26,7 @@
         /// The time after which a request is repeated, unless a leader is found before.
         private static var pause: TimeAmount { .milliseconds(20) }
 
+        let window: CommandWindow
         private let node: LoopNode
         private let limits: Limits
         private var commands: [KeyValueCommand] = []
@@ -31,12 +35,17 @@
         private var linearizableReads: [Request<KeyValueMachine>] = []
         private var localReads: [Request<KeyValueMachine>] = []
         private var repeats: [() -> Void] = []
-        private var (pendingRequests, pendingBytes) = (0, 0)
+        /// The reads for which the node's state is fresh enough, and that wait for time or for room for their reply.
+        private var confirmedReads = FairQueue<ObjectIdentifier?, Request<KeyValueMachine>>()
+        private var isServingReads = false
+        /// The expensive commands that are applied, and wait for time to encode their reply.
+        private var applied = FairQueue<ObjectIdentifier?, (request: Request<KeyValueOutput>, output: KeyValueOutput)>()
         private var isScheduled = false
 
         init(_ node: LoopNode, _ limits: Limits) {
             self.node = node
             self.limits = limits
+            window = CommandWindow(on: node.loop, limits)
         }
 
         // MARK: Requests
@@ -44,12 +53,14 @@
         func propose(
             _ command: KeyValueCommand, for call: Call?, done: @escaping (Result<KeyValueOutput, EtcdError>) -> Void
         ) {
-            if let request = admit(call, done) { add(command, request) }
+            guard let request = admit(call, as: .commands, done) else { return }
+            waitForWindow(request, command) { [self] in add(command, $0) }
         }
 
         /// - Parameter leases: At most `KeyValueLimits.batchCount`.
         func renew(_ leases: [LeaseID], for call: Call, done: @escaping (Result<Renewal, EtcdError>) -> Void) {
-            if let request = admit(call, done) { add(leases, request) }
+            guard let request = admit(call, as: .commands, done) else { return }
+            waitForWindow(request, .keepAlive(leases)) { [self] in add(leases, $0) }
         }
 
         /// Passes a copy of the state machine to `body` when the connection has room for a reply. Errors end the call.
@@ -63,29 +74,42 @@
         /// Reads for a caller that handles errors itself.
         func copyState(linearizable: Bool, for call: Call, done: @escaping (Result<KeyValueMachine, EtcdError>) -> Void)
         {
-            if let request = admit(call, done) { add(read: request, linearizable: linearizable) }
+            if let request = admit(call, as: .reads, done) { add(read: request, linearizable: linearizable) }
         }
 
-        private func admit<Value>(_ call: Call?, _ done: @escaping (Result<Value, EtcdError>) -> Void) -> Request<
-            Value
-        >? {
+        private func admit<Value>(
+            _ call: Call?, as kind: RequestBytes.Kind, _ done: @escaping (Result<Value, EtcdError>) -> Void
+        ) -> Request<Value>? {
             let bytes = call?.requestBytes ?? 0
             // Work without a call follows an admitted request, so it is bounded too.
-            guard call == nil || pendingRequests < limits.pendingRequests && pendingBytes + bytes <= limits.pendingBytes
-            else {
+            guard call?.connection.hold(bytes, for: kind) != false else {
                 done(.failure(.tooManyRequests))
                 return nil
             }
-            pendingRequests += 1
-            pendingBytes += bytes
-            return Request(
-                call: call, deadline: call?.patience ?? node.loop.now + limits.patience, bytes: bytes, done: done)
+            let deadline = call?.patience ?? node.loop.now + limits.patience
+            return Request(call: call, deadline: deadline, bytes: bytes, kind: kind, done: done)
+        }
+
+        private func waitForWindow<Value>(
+            _ request: Request<Value>, _ command: KeyValueCommand, then start: @escaping (Request<Value>) -> Void
+        ) {
+            let cost = CommandWindow.Cost(of: command, requestBytes: request.bytes)
+            guard let call = request.call, !cost.isSmall else { return start(request) }
+            window.enter(cost, for: call, until: request.deadline) { [self] isAdmitted in
+                guard isAdmitted else {
+                    return complete(request, .failure(node.hasLeader ? .tooManyRequests : .noLeader))
+                }
+                var request = request
+                request.weight = cost.weight
+                start(request)
+            }
         }
 
         private func complete<Value>(_ request: Request<Value>, _ result: Result<Value, EtcdError>) {
-            pendingRequests -= 1
-            pendingBytes -= request.bytes
+            request.call?.connection.release(request.bytes, for: request.kind)
             request.done(result)
+            // Only now is the reply counted instead.
+            if request.weight > 0, let call = request.call { window.leave(request.weight, of: call) }
         }
 
         private func add(_ command: KeyValueCommand, _ request: Request<KeyValueOutput>) {
@@ -123,8 +147,11 @@
             } then: { [self] result in
                 switch result {
                 case .success(let outcomes):
+                    let end = node.loop.now + limits.turn
                     for (index, request) in requests.enumerated() {
                         switch outcomes[index] {
+                        case .success(let output) where request.weight > 0 && node.loop.now >= end:
+                            completeInTurn(request, output)
                         case .success(let output): complete(request, .success(output))
                         case .failure(let error):
                             fail(request, with: EtcdError(error)) { [self, command = commands[index]] in
@@ -142,21 +169,70 @@
         }
 
         private func submit(_ requests: [Request<KeyValueMachine>], linearizable: Bool) {
-            node.run {
-                try await $0.read(linearizable ? .linearizable : .stale) { $0 }
-            } then: { [self] result in
-                let result = result.mapError(EtcdError.init)
+            node.copyState(linearizable: linearizable) { [self] result in
+                let end = node.loop.now + limits.turn
                 for request in requests {
-                    let again = { [self] in add(read: request, linearizable: linearizable) }
+                    let client = request.call.map { ObjectIdentifier($0.connection) }
                     switch result {
-                    case .success where request.call?.connection.hasRoom == false:
-                        postpone(request, orFailWith: .tooManyRequests, again)
-                    case .success: complete(request, result)
-                    case .failure(let error): fail(request, with: error, isIdempotent: true, again)
+                    case .success(let machine):
+                        if node.loop.now < end, !confirmedReads.contains(client), isReady(request) {
+                            complete(request, .success(machine))
+                        } else {
+                            confirmedReads.append(request, for: client)
+                        }
+                    case .failure(let error):
+                        fail(request, with: EtcdError(error), isIdempotent: true) { [self] in
+                            add(read: request, linearizable: linearizable)
+                        }
                     }
                 }
+                planConfirmedReads()
             }
         }
+
+        // MARK: Replies that wait for their turn
+
+        private func completeInTurn(_ request: Request<KeyValueOutput>, _ output: KeyValueOutput) {
+            applied.append((request, output), for: request.call.map { ObjectIdentifier($0.connection) })
+            if applied.count == 1 { planApplied() }
+        }
+
+        private func planApplied() {
+            node.loop.afterPause { [self] in
+                let end = node.loop.now + limits.turn
+                while let (request, output) = applied.popFirst() {
+                    complete(request, .success(output))
+                    if node.loop.now >= end { break }
+                }
+                if !applied.isEmpty { planApplied() }
+            }
+        }
+
+        private func isReady(_ read: Request<KeyValueMachine>) -> Bool { read.call?.connection.hasRoom != false }
+
+        private func isOver(_ read: Request<KeyValueMachine>) -> Bool {
+            read.call?.hasEnded == true || node.loop.now >= read.deadline
+        }
+
+        private func planConfirmedReads() {
+            guard !confirmedReads.isEmpty, !exchange(&isServingReads, with: true) else { return }
+            node.loop.afterPause(confirmedReads.canPop(where: isReady) ? .milliseconds(1) : Self.pause) { [self] in
+                // A later state is fresh enough too. Keeping the earlier one would keep old values in memory.
+                node.copyState(linearizable: false) { [self] in serveConfirmedReads($0.mapError(EtcdError.init)) }
+            }
+        }
+
+        private func serveConfirmedReads(_ state: Result<KeyValueMachine, EtcdError>) {
+            let end = node.loop.now + limits.turn
+            while let read = confirmedReads.popFirst(where: { isOver($0) || isReady($0) }) {
+                complete(read, isOver(read) ? .failure(.tooManyRequests) : state)
+                if node.loop.now >= end { break }
+            }
+            isServingReads = false
+            planConfirmedReads()
+        }
+
+        // MARK: Renewals
 
         private func joinRenewals() {
             var rest = exchange(&renewals, with: [])[...]
@@ -168,9 +244,8 @@
                 }
                 rest = rest.dropFirst(group.count)
                 // Each part decides for itself whether it is repeated.
-                pendingRequests += 1
-                let request = Request<KeyValueOutput>(call: nil, deadline: .distantPast, bytes: 0) { [self] in
-                    distribute($0, to: group)
+                let request = Request<KeyValueOutput>(call: nil, deadline: .distantPast, bytes: 0, kind: .commands) {
+                    [self] in distribute($0, to: group)
                 }
                 add(.keepAlive(group.flatMap(\.leases)), request)
             }
@@ -219,5 +294,16 @@
         }
 
         func repeatNow() { for again in exchange(&repeats, with: []) { again() } }
+    }
+
+    extension EventLoop {
+        /// Runs `work` after the event loop has read its sockets.
+        ///
+        /// It does that only when no task is due. One timer would be due at once if other work came first, so this
+        /// takes two in a row.
+        fileprivate func afterPause(_ time: TimeAmount = .milliseconds(1), _ work: @escaping () -> Void) {
+            let half = TimeAmount.nanoseconds(time.nanoseconds / 2)
+            assumeIsolated().scheduleTask(in: half) { [self] in _ = assumeIsolated().scheduleTask(in: half, work) }
+        }
     }
 #endif

@@ -33,6 +33,8 @@
         private let executor: Executor
         private var withoutLeaderSince: NIODeadline?
         private var heldBack: [() -> Void] = []
+        private var awaitingStatus: [(RaftStatus) -> Void] = []
+        private var isAskingForStatus = false
         private var following: Task<Void, Never>?
 
         init(_ raft: Node, on loop: any EventLoop) {
@@ -57,6 +59,29 @@
                 let result: Result<Value, any Error>
                 do { result = .success(try await work(raft)) } catch { result = .failure(error) }
                 finish.value(result)
+            }
+        }
+
+        /// Passes a copy of the state machine on.
+        func copyState(linearizable: Bool, then: @escaping (Result<KeyValueMachine, any Error>) -> Void) {
+            run({ try await $0.read(linearizable ? .linearizable : .stale) { $0 } }, then: then)
+        }
+
+        /// Passes the node's status on. Calls share one request, because each takes time on the thread of heartbeats.
+        func status(then: @escaping (RaftStatus) -> Void) {
+            awaitingStatus.append(then)
+            askForStatus()
+        }
+
+        private func askForStatus() {
+            guard !awaitingStatus.isEmpty, !exchange(&isAskingForStatus, with: true) else { return }
+            let waiting = exchange(&awaitingStatus, with: [])
+            run {
+                await $0.status()
+            } then: { [self] result in
+                if case .success(let status) = result { for then in waiting { then(status) } }
+                isAskingForStatus = false
+                askForStatus()
             }
         }
 

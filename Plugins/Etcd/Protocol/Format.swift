@@ -69,11 +69,14 @@
                 PBFailure.with { ($0.code, $0.message) = (error.code.rawValue, error.message) }, as: "error")
         }
 
-        private func encodeJSON(_ reply: some Message, as name: String) throws -> ByteBuffer {
+        static func json(of reply: some Message) throws -> [UInt8] {
             var options = JSONEncodingOptions()
             options.preserveProtoFieldNames = true
-            let bytes: [UInt8] = try reply.jsonUTF8Bytes(options: options)
-            guard bytes.count < 1 << 31 else { throw EtcdError.replyTooLarge }
+            return try reply.jsonUTF8Bytes(options: options)
+        }
+
+        private func encodeJSON(_ reply: some Message, as name: String) throws -> ByteBuffer {
+            let bytes = try Self.json(of: reply)
             var buffer = ByteBufferAllocator().buffer(capacity: bytes.count + 16)
             if self == .jsonLines { buffer.writeString("{\"\(name)\":") }
             buffer.writeBytes(bytes)

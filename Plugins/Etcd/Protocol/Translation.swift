@@ -94,7 +94,8 @@
         private(set) var isSerializable = true
         /// Whether all comparisons and ranges have one key.
         private(set) var readsSingleKeys = true
-        private var total = 0
+        /// The number of comparisons and operations.
+        private(set) var total = 0
 
         init(_ txn: PBTxn) throws(EtcdError) {
             let checked = try translate(txn, room: KeyValueLimits.operations)

@@ -28,15 +28,16 @@
 
         func findLeader(_ request: PBCandidate, for call: Call) {
             batches.read(linearizable: true, for: call) { [self] machine in
-                try findFirst(.oldest(in: request.queue), in: machine, for: call) { [self] item in
+                let header = node.header.at(machine.revision)
+                try findFirst(.oldest(in: request.queue), in: machine, for: call) { item in
                     guard let item else { throw EtcdError(.unknown, "election: no leader") }
-                    let header = node.header.at(machine.revision)
                     call.finish(with: PBLeaderReply.with { ($0.header, $0.kv) = (header, PBItem(item)) })
                 }
             }
         }
 
         /// Passes the first item of a range on: at once if it visits few keys, and otherwise from the worker.
+        /// - Parameter then: Must not keep `machine`, because it may wait for long.
         /// - Returns: Whether that has happened at once.
         @discardableResult
         func findFirst(
@@ -44,7 +45,9 @@
             then: @escaping (KeyValueItem?) throws -> Void
         ) throws -> Bool {
             guard try request.visitsFewKeys(of: machine) else {
-                worker.run(for: call, { try machine.range(request).items.first }, then: then)
+                var search = request
+                if search.revision == 0 { search.revision = machine.revision }
+                worker.run(for: call, { [search] in try $0.range(search).items.first }, then: then)
                 return false
             }
             try then(try machine.range(request).items.first)

@@ -1,6 +1,7 @@
 #if Etcd
     import RaftCore
     import RaftKeyValue
+    import SwiftProtobuf
 
     extension EtcdServer {
         /// The size of a reply, and the number of visited keys, up to which a read is done on the event loop.
@@ -11,22 +12,32 @@
         func range(_ range: PBRange, for call: Call) throws {
             let request = try RangeRequest(range)
             batches.read(linearizable: !range.serializable, for: call) { [self] machine in
-                let (header, limit) = (node.header, options.limits.replyBytes)
+                let header = node.header
                 if try request.visitsFewKeys(of: machine) {
                     let result = try machine.range(request, cutAt: Self.smallRead.bytes)
                     if request.isComplete(result) { return call.finish(with: PBRangeReply(result, header)) }
                 }
-                worker.finish(call) {
-                    let result = try machine.range(request, cutAt: limit)
-                    guard request.isComplete(result) else { throw EtcdError.replyTooLarge }
-                    return PBRangeReply(result, header)
-                }
+                worker.finish(
+                    call,
+                    withPieces: { [empty = listReply(for: call)] machine in
+                        var list = empty
+                        let (result, isCut) = try list.add(request, of: machine) { items in
+                            PBRangeReply.with { $0.kvs = items }
+                        }
+                        // A client that reads in pages gets a shorter one, and goes on after its last key.
+                        guard !isCut || request.limit > 0 && request.sortTarget == .key else {
+                            throw EtcdError.replyTooLarge
+                        }
+                        return try list.finish(with: PBRangeReply(result, header))
+                    })
             }
         }
 
         func transact(_ txn: PBTxn, for call: Call) throws {
             let checked = try CheckedTransaction(txn)
             let transaction = checked.transaction
+            // An operation of five bytes takes this much when it is decoded.
+            call.requestBytes += 256 * checked.total
             guard transaction.isReadOnly else {
                 try call.require(.write)
                 return change(.transaction(transaction), for: call)
@@ -34,13 +45,16 @@
             // A transaction that only compares has no range that could allow an old state.
             let isLocal = checked.isSerializable && !(txn.success.isEmpty && txn.failure.isEmpty)
             batches.read(linearizable: !isLocal, for: call) { [self] machine in
-                let (header, limit) = (node.header, options.limits.replyBytes)
+                let header = node.header
+                let limit = options.limits.replyBytes / 8
                 if checked.readsSingleKeys, let result = try? machine.read(transaction) {
                     return call.finish(with: PBTxnReply(result, header))
                 }
-                worker.finish(call) { PBTxnReply(try machine.read(transaction, atMost: limit), header) }
+                worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: limit), header) }
             }
         }
+
+        func listReply(for call: Call) -> ListReply { ListReply(call.format, limit: options.limits.replyBytes) }
 
         func replyWithHeader(to call: Call) {
             batches.read(linearizable: false, for: call) { [self] in
@@ -69,17 +83,19 @@
                 guard case .success(.delete(let deleted)) = result, deleted.deleted > 0 else {
                     return reply(result, to: call)
                 }
-                batches.copyState(linearizable: false, for: call) { [self] copy in
-                    worker.finish(call) { [header = node.header, limit = options.limits.replyBytes] in
+                worker.finish(
+                    call,
+                    withPieces: { [header = node.header, empty = listReply(for: call)] machine in
+                        var list = empty
                         let before = RangeRequest(span, revision: deleted.revision - 1)
-                        guard let items = try? copy.get().range(before, cutAt: limit), !items.more else {
+                        let added = try? list.add(before, of: machine) { items in
+                            PBDeleteReply.with { $0.prevKvs = items }
+                        }
+                        guard added?.isCut == false else {
                             throw EtcdError(.unknown, "the keys were deleted, but their values cannot be returned")
                         }
-                        return PBDeleteReply(
-                            DeleteResult(revision: deleted.revision, deleted: deleted.deleted, previous: items.items),
-                            header)
-                    }
-                }
+                        return try list.finish(with: PBDeleteReply(deleted, header))
+                    })
             }
         }
 
@@ -89,7 +105,7 @@
         }
 
         private func reply(_ result: Result<KeyValueOutput, EtcdError>, to call: Call) {
-            guard !call.connection.isOverfull else { return call.fail(EtcdError.timedOut) }
+            guard !call.hasEnded else { return }
             switch result {
             case .failure(let error): call.fail(error)
             case .success(.put(let result)): call.finish(with: PBPutReply(result, node.header))

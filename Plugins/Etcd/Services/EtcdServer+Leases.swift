@@ -24,7 +24,7 @@
                     }
                     reply.grantedTtl = lease.timeToLive.components.seconds
                     guard request.keys, lease.keyCount > 0 else { return call.finish(with: reply) }
-                    worker.finish(call) { [reply] in
+                    worker.finish(call) { [reply] machine in
                         var reply = reply
                         reply.keys = machine.keys(of: lease.id).map { Data($0) }
                         return reply
@@ -34,13 +34,21 @@
         }
 
         func listLeases(for call: Call) {
-            batches.read(linearizable: true, for: call) { [self] machine in
-                worker.finish(call) { [header = node.header] in
-                    PBLeasesReply.with {
-                        $0.header = header.at(machine.revision)
-                        $0.leases = machine.leases.map { lease in PBLease.with { $0.id = lease.id.rawValue } }
-                    }
-                }
+            batches.read(linearizable: true, for: call) { [self] _ in
+                worker.finish(
+                    call,
+                    withPieces: { [header = node.header, empty = listReply(for: call)] machine in
+                        var list = empty
+                        var last: LeaseID?
+                        while case .leases(let ids, let more, _) = try machine.answer(.leases(after: last)) {
+                            guard !list.isFull else { throw EtcdError(.resourceExhausted, "there are too many leases") }
+                            let leases = ids.map { id in PBLease.with { $0.id = id.rawValue } }
+                            try list.add(PBLeasesReply.with { $0.leases = leases })
+                            guard more else { break }
+                            last = ids.last
+                        }
+                        return try list.finish(with: PBLeasesReply.with { $0.header = header.at(machine.revision) })
+                    })
             }
         }
     }
@@ -66,6 +74,7 @@
         }
 
         var takesRequests: Bool { waiting.count < 1000 }
+        var heldBytes: Int { 16 * waiting.count }
 
         func receive(_ request: [UInt8]) throws {
             waiting.append(LeaseID(rawValue: try call.decode(request, as: PBLease.self).id))
@@ -84,6 +93,7 @@
             guard call.hasRoom else { return }
             isRenewing = true
             let leases = exchange(&waiting, with: [])
+            call.requestBytes = 1024 + 16 * leases.count
             server.batches.renew(leases, for: call) { [self] result in
                 isRenewing = false
                 switch result {

@@ -10,11 +10,7 @@
         private func inspect(for call: Call, _ body: @escaping (RaftStatus, KeyValueMachine?) -> Void) {
             batches.copyState(linearizable: false, for: call) { [self] machine in
                 if case .failure(.tooManyRequests) = machine { return call.fail(EtcdError.tooManyRequests) }
-                node.run {
-                    await $0.status()
-                } then: { status in
-                    do { body(try status.get(), try? machine.get()) } catch { call.fail(error) }
-                }
+                node.status { body($0, try? machine.get()) }
             }
         }
 
@@ -91,8 +87,8 @@
 
         /// Serves HashKV: a hash of the items at a revision, and of the events from the compacted revision up to it.
         func hash(_ request: PBAtRevision, for call: Call) {
-            batches.read(linearizable: false, for: call) { [self] machine in
-                worker.finish(call) { [header = node.header] in
+            batches.read(linearizable: false, for: call) { [self] _ in
+                worker.finish(call) { [header = node.header] machine in
                     let revision = request.revision > 0 ? request.revision : machine.revision
                     var digest = SHA256()
                     var range: RangeRequest? = RangeRequest(.all, revision: revision)

@@ -16,10 +16,13 @@
 
         private(set) var groups: [KeySpan: Group] = [:]
         /// The groups with more than one key, by their first key. They form a search tree: the middle one of a range of
-        /// positions is the root of that range.
+        /// positions is the root of that range. Changes only append to it; the next search sorts it and drops the empty
+        /// groups, so that opening or closing many watches takes linear time.
         private var ranges: [Group] = []
         /// For each root, the position in its range whose span ends last. Empty after a change.
         private var farthest: [Int] = []
+        /// The memory of the empty groups in `ranges`.
+        private var emptyBytes = 0
 
         var isEmpty: Bool { groups.isEmpty }
 
@@ -30,7 +33,7 @@
             guard group.watchers.count == 1 else { return }
             groups[group.span] = group
             guard !group.span.isSingleKey else { return }
-            ranges.insert(group, at: firstPosition(of: group.span.key))
+            ranges.append(group)
             farthest = []
         }
 
@@ -40,20 +43,25 @@
             if last !== watcher { (group.watchers[position], last.position) = (last, position) }
             guard group.watchers.isEmpty else { return }
             groups[group.span] = nil
-            guard !group.span.isSingleKey,
-                let index = ranges[firstPosition(of: group.span.key)...].firstIndex(where: { $0 === group })
-            else { return }
-            ranges.remove(at: index)
+            guard !group.span.isSingleKey else { return }
             farthest = []
+            emptyBytes += watcher.bytes
+            if emptyBytes > 4 << 20 { dropEmptyGroups() }
+        }
+
+        private mutating func dropEmptyGroups() {
+            ranges.removeAll { $0.watchers.isEmpty }
+            emptyBytes = 0
         }
 
         /// Appends the groups whose spans contain `key`.
         mutating func findGroups(of key: [UInt8], into found: inout [Group]) {
             if let group = groups[.key(key)] { found.append(group) }
-            guard !ranges.isEmpty else { return }
-            if farthest.isEmpty {
+            if farthest.isEmpty, !ranges.isEmpty {
+                dropEmptyGroups()
+                ranges.sort { $0.span.key.lexicographicallyPrecedes($1.span.key) }
                 farthest = Array(ranges.indices)
-                _ = findFarthest(in: ranges.indices)
+                if !ranges.isEmpty { _ = findFarthest(in: ranges.indices) }
             }
             search(ranges.indices, for: key, into: &found)
         }
@@ -76,16 +84,6 @@
                 if ranges[other].end.map(end.lexicographicallyPrecedes) ?? true { farthest[root] = other }
             }
             return farthest[root]
-        }
-
-        /// Returns the position of the first range that does not begin before `key`.
-        private func firstPosition(of key: [UInt8]) -> Int {
-            var (low, high) = (0, ranges.count)
-            while low < high {
-                let middle = (low + high) / 2
-                if ranges[middle].span.key.lexicographicallyPrecedes(key) { low = middle + 1 } else { high = middle }
-            }
-            return low
         }
     }
 #endif

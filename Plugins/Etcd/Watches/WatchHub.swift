@@ -14,6 +14,9 @@
         /// history by themselves. That is slower, but happens in steps between which other calls are served.
         private static var largestStep: (revisions: Revision, matches: Int) { (50_000, 200_000) }
 
+        /// The time for passing new events on, after which the remaining watchers read the history by themselves.
+        private static var longestStep: TimeAmount { .milliseconds(250) }
+
         /// The revision up to which the watchers have had their events, except for those that are behind.
         private(set) var revision: Revision = 0
         /// The number of the last read of the state. A read with a higher number begins later than now.
@@ -22,14 +25,18 @@
         private(set) var bytes = 0
 
         private let node: LoopNode
+        private let limits: Limits
         private var index = SpanIndex()
         private var groups: [ObjectIdentifier: WatchGroup] = [:]
-        private var due: [WatchGroup] = []
+        private var due = CircularBuffer<WatchGroup>()
         private var watchersWithPrevious = 0
         private var following: Task<Void, Never>?
         private var (isReading, readsAgain) = (false, false)
 
-        init(_ node: LoopNode) { self.node = node }
+        init(_ node: LoopNode, _ limits: Limits) {
+            self.node = node
+            self.limits = limits
+        }
 
         // MARK: Members
 
@@ -79,12 +86,10 @@
 
         /// Reads the state. One read at a time, so that the states come in order.
         private func read() {
-            guard !groups.isEmpty else { return due = [] }
+            guard !groups.isEmpty else { return due.removeAll() }
             guard !exchange(&isReading, with: true) else { return readsAgain = true }
             readNumber += 1
-            node.run {
-                try await $0.read(.stale) { $0 }
-            } then: { [self] result in
+            node.copyState(linearizable: false) { [self] result in
                 switch result {
                 case .success(let machine): serve(machine)
                 case .failure(let error) where EtcdError(error) == .tooManyRequests:
@@ -98,8 +103,11 @@
         }
 
         private func serve(_ machine: KeyValueMachine) {
+            let stepEnd = node.loop.now + Self.longestStep
             while revision < machine.revision, !index.isEmpty {
-                guard machine.revision - revision <= Self.largestStep.revisions, distributePage(of: machine) else {
+                guard machine.revision - revision <= Self.largestStep.revisions, node.loop.now < stepEnd,
+                    distributePage(of: machine, until: stepEnd)
+                else {
                     for group in index.groups.values {
                         for watcher in group.watchers { watcher.owner.fallBehind(watcher, at: revision + 1) }
                     }
@@ -107,28 +115,33 @@
                 }
             }
             revision = machine.revision
-            var pages = 256
-            var unserved: [WatchGroup] = []
-            for group in exchange(&due, with: []) {
-                if pages == 0, group.isBehind {
-                    unserved.append(group)
-                } else {
-                    group.isDue = false
-                    group.catchUp(with: machine, pages: &pages)
-                }
+            // Groups that become due meanwhile come last, and get a later state.
+            let turnEnd = node.loop.now + limits.turn
+            for _ in 0..<due.count {
+                guard let group = due.popFirst() else { break }
+                group.isDue = false
+                group.catchUp(with: machine) { node.loop.now < turnEnd }
                 group.receiver?.take(machine)
+                if node.loop.now >= turnEnd { break }
             }
-            // Those that got no page come first next time.
-            due = unserved + due
             if !due.isEmpty { read() }
         }
 
+        /// Returns whether events are too large for one reply. Only those of a single revision can be.
+        func isTooLarge(_ events: [KeyValueEvent]) -> Bool {
+            func size(_ item: KeyValueItem) -> Int {
+                KeyValueLimits.versionOverhead + item.key.count + item.value.count
+            }
+            return events.reduce(0) { $0 + size($1.item) + ($1.previous.map(size) ?? 0) } > limits.revisionBytes
+        }
+
         /// Passes the next events to the watchers that are not behind.
-        /// - Returns: False if it has done nothing, because they are compacted or match too many spans.
-        private func distributePage(of machine: KeyValueMachine) -> Bool {
+        /// - Returns: False if it has done nothing, because they are compacted, too large or in too many spans.
+        private func distributePage(of machine: KeyValueMachine, until end: NIODeadline) -> Bool {
             guard
                 let page = try? machine.events(
-                    in: .all, from: revision + 1, withPrevious: watchersWithPrevious > 0, cutAt: Self.pageBytes)
+                    in: .all, from: revision + 1, withPrevious: watchersWithPrevious > 0, cutAt: Self.pageBytes),
+                !isTooLarge(page.events)
             else { return false }
             var (touched, found, matches) = ([SpanIndex.Group](), [SpanIndex.Group](), 0)
             defer { for group in touched { group.events = [] } }
@@ -148,7 +161,7 @@
             revision = page.next - 1
             for (group, watchers) in touched.map({ ($0, $0.watchers) }) {
                 for watcher in watchers where !watcher.isBehind && watcher.position != nil {
-                    guard watcher.owner.call.hasRoom else {
+                    guard watcher.owner.call.hasRoom, node.loop.now < end else {
                         watcher.owner.fallBehind(watcher, at: group.events[0].kv.modRevision)
                         continue
                     }

@@ -29,11 +29,16 @@
         // MARK: Requests
 
         var takesRequests: Bool { requestBytes < 64 << 10 }
+        var heldBytes: Int { requestBytes }
         /// Each filter takes more memory when it is decoded. No valid request is as long as this.
         var longestRequest: Int { 3 * KeyValueLimits.keyBytes }
 
         func receive(_ bytes: [UInt8]) throws {
-            requests.append((try call.decode(bytes), server.watches.readNumber, 256 + bytes.count))
+            var request: PBWatch = try call.decode(bytes)
+            if case .createRequest(let create)? = request.request, create.filters.count > 2 {
+                request.createRequest.filters = [.noput, .nodelete].filter(create.filters.contains)
+            }
+            requests.append((request, server.watches.readNumber, 256 + bytes.count))
             requestBytes += 256 + bytes.count
             group.askForState()
         }
@@ -48,7 +53,6 @@
         }
 
         func take(_ machine: KeyValueMachine) {
-            let wasPaused = !takesRequests
             var count = 0
             for (request, readNumber, bytes) in requests {
                 guard readNumber < server.watches.readNumber, call.hasRoom else { break }
@@ -62,7 +66,7 @@
                 }
             }
             requests.removeFirst(count)
-            if wasPaused, takesRequests { call.resume() }
+            if count > 0 { call.resume() }
             if !requests.isEmpty, call.hasRoom { group.askForState() }
             answerProgressRequests(at: machine.revision)
         }
@@ -136,7 +140,7 @@
         }
 
         func lost(_ watcher: Watcher, in machine: KeyValueMachine) {
-            cancel(watcher.id, at: machine.revision, compacted: machine.compactedRevision)
+            cancel(watcher.id, at: machine.revision, compacted: max(machine.compactedRevision, watcher.next))
         }
 
         // MARK: Progress

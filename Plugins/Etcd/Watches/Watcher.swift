@@ -27,7 +27,7 @@
         }
 
         /// The memory that the watcher counts for.
-        var bytes: Int { 256 + span.key.count + span.rangeEnd.count }
+        var bytes: Int { 512 + span.key.count + span.rangeEnd.count }
 
         /// Returns those of the span's events that this watcher wants, in the form that it wants.
         func select(from events: [PBEvent]) -> [PBEvent] {
@@ -45,7 +45,8 @@
     protocol WatchReceiver: AnyObject {
         /// Takes the events of whole revisions, at least one. The watcher has now had all up to `revision`.
         func take(_ events: [PBEvent], through revision: Revision, for watcher: Watcher, from machine: KeyValueMachine)
-        /// Tells that the watcher was removed, because a revision that it needs is compacted.
+        /// Tells that the watcher was removed, because a revision that it needs is compacted or too large. In the
+        /// second case, its `next` is the revision after that one.
         func lost(_ watcher: Watcher, in machine: KeyValueMachine)
         /// Takes the state that ``WatchGroup/askForState()`` has asked for. All watchers that are not behind are at it.
         func take(_ machine: KeyValueMachine)
@@ -89,7 +90,8 @@
         func add(_ watcher: Watcher) throws(EtcdError) {
             guard receiver != nil else { return }
             let limits = call.connection.server.options.limits
-            guard bytes + watcher.bytes <= limits.watchBytesOfCall, hub.bytes + watcher.bytes <= limits.watchBytes
+            let share = Limits.share(of: limits.watchBytes, holdingLittle: bytes <= 4096)
+            guard bytes + watcher.bytes <= limits.watchBytesOfCall, hub.bytes + watcher.bytes <= share
             else { throw .tooManyRequests }
             watchers[ObjectIdentifier(watcher)] = watcher
             bytes += watcher.bytes
@@ -117,16 +119,16 @@
         }
 
         /// Gives the watchers that are behind a page each, in turns.
-        /// - Parameter pages: The number of pages that may still be read in this turn of the event loop.
-        func catchUp(with machine: KeyValueMachine, pages: inout Int) {
-            while call.hasRoom, pages > 0, let watcher = behind.popFirst() {
+        /// - Parameter hasTime: Called after each page.
+        func catchUp(with machine: KeyValueMachine, while hasTime: () -> Bool) {
+            var goesOn = true
+            while call.hasRoom, goesOn, let watcher = behind.popFirst() {
                 guard watcher.isBehind else { continue }
-                pages -= 1
-                guard
-                    let page = try? machine.events(
-                        in: watcher.span, from: watcher.next, withPrevious: watcher.withPrevious,
-                        cutAt: WatchHub.pageBytes)
-                else {
+                defer { goesOn = hasTime() }
+                let page = try? machine.events(
+                    in: watcher.span, from: watcher.next, withPrevious: watcher.withPrevious, cutAt: WatchHub.pageBytes)
+                guard let page, !hub.isTooLarge(page.events) else {
+                    if let page { watcher.next = page.next }
                     remove(watcher)
                     receiver?.lost(watcher, in: machine)
                     continue

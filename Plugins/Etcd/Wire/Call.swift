@@ -9,6 +9,8 @@
         var takesRequests: Bool { get }
         /// The size of the longest request of a stream in any format, if it is less than the gateway's.
         var longestRequest: Int { get }
+        /// The memory of the requests that the handler has taken and not served yet.
+        var heldBytes: Int { get }
         func receive(_ request: [UInt8]) throws
         /// Tells that the stream has no more requests.
         func requestsEnded()
@@ -23,6 +25,7 @@
     extension CallHandler {
         var takesRequests: Bool { true }
         var longestRequest: Int { .max }
+        var heldBytes: Int { 0 }
         func receive(_ request: [UInt8]) {}
         func requestsEnded() {}
         func resumeReplies() {}
@@ -52,15 +55,15 @@
         private var server: EtcdServer { connection.server }
 
         private var received = RequestBuffer()
-        /// The part of `received` that the connection has counted.
+        /// The memory of `received` and of the handler's requests that the connection has counted.
         private var countedBytes = 0
         private var onlyRequest: [UInt8]?
         /// The time since which the call waits for the rest of a request.
         private var incompleteSince: NIODeadline?
         private(set) var hasAllInput = false
         private var hasTakenAllInput = false
-        /// The size of the last request.
-        private(set) var requestBytes = 0
+        /// The memory of the last request, once it is decoded.
+        var requestBytes = 0
         /// The bytes of HTTP/2's window that the client has used.
         var usedWindow = 0
 
@@ -115,13 +118,14 @@
         }
 
         func decode<Request: Message>(_ bytes: [UInt8], as: Request.Type = Request.self) throws(EtcdError) -> Request {
-            requestBytes = bytes.count
+            requestBytes = 1024 + bytes.count
             return try format.decode(bytes, atMost: server.options.maximumRequestBytes)
         }
 
         private func takeRequests() {
-            guard !hasEnded, !hasTakenAllInput else { return }
+            guard !hasEnded else { return }
             do {
+                guard !hasTakenAllInput else { return try countReceived() }
                 let limit = server.options.maximumRequestBytes
                 if method.takesStream { try takeStream(atMost: limit) } else { try takeOnlyRequest(atMost: limit) }
                 // Base64 and the names of the fields make JSON longer.
@@ -143,6 +147,8 @@
             guard hasAllInput else { return }
             let request = onlyRequest.take() ?? received.take(received.count)
             (hasTakenAllInput, incompleteSince) = (true, nil)
+            // From here on the request counts where it waits.
+            try countReceived()
             // A request that is repeated in vain ends before this, with an error that says more.
             if !method.isEndless { expiry = patience + .seconds(1) }
             try server.serve(self, request)
@@ -169,10 +175,15 @@
         }
 
         private func countReceived() throws(EtcdError) {
-            let added = received.count + (onlyRequest?.count ?? 0) - countedBytes
-            guard added != 0 else { return }
+            let added = received.count + (onlyRequest?.count ?? 0) + (handler?.heldBytes ?? 0) - countedBytes
+            if added < 0 { connection.release(-added, for: kindOfInput) }
+            guard added <= 0 || connection.hold(added, for: kindOfInput) else { throw .tooManyRequests }
             countedBytes += added
-            guard connection.addReceived(added) || added < 0 else { throw .tooManyRequests }
+        }
+
+        /// The kind of the requests as long as they are not decoded. A transaction may be a command.
+        private var kindOfInput: RequestBytes.Kind {
+            connection.role >= .write && (method.role == .write || method == .txn) ? .commands : .reads
         }
 
         /// Goes on with requests and replies at the end of this turn of the event loop.
@@ -247,7 +258,7 @@
             guard !hasEnded else { return }
             hasEnded = true
             (received, onlyRequest) = (RequestBuffer(), nil)
-            _ = connection.addReceived(-exchange(&countedBytes, with: 0))
+            connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
             handler.take()?.callEnded()
         }
 

@@ -29,7 +29,8 @@
         private var socket: SocketHandler?
         private var transport: (any Transport)?
         private var changed: [Call] = []
-        private var (receivedBytes, unsentBytes) = (0, 0)
+        private var requestBytes = RequestBytes()
+        private var unsentBytes = 0
         private var idleSince: NIODeadline
         private var shutdownSince: NIODeadline?
         private var closesWhenIdle = false
@@ -50,6 +51,9 @@
             try channel.pipeline.syncOperations.addHandler(socket)
             // Finds clients whose host has gone, which would keep their watches and their places in locks.
             channel.setOption(.socketOption(.so_keepalive), value: 1).whenFailure { _ in }
+            // Each connection keeps a buffer as large as its largest read.
+            let allocator = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: 32 << 10)
+            channel.setOption(.recvAllocator, value: allocator).whenFailure { _ in }
         }
 
         /// Adds the handlers for the version of HTTP that the client speaks.
@@ -63,6 +67,8 @@
                 let handler = HTTP1Transport(self)
                 transport = handler
                 try pipeline.configureHTTPServerPipeline(withErrorHandling: false)
+                let queue = try pipeline.handler(type: HTTPServerPipelineHandler.self)
+                try pipeline.addHandler(HTTP1Transport.PipeliningLimit(handler), position: .before(queue))
                 try pipeline.addHandler(handler)
             }
         }
@@ -115,21 +121,29 @@
         var hasRoom: Bool {
             guard !server.hasRoom else { return unsentBytes < limits.unsentBytesOfConnection }
             return unsentBytes < limits.unsentBytesOfCall
-                && server.unsentBytes < 2 * limits.unsentBytes + limits.replyBytes
+                && server.unsentBytes < limits.unsentBytes + limits.replyBytes + limits.unsentBytesOfConnection
         }
 
-        /// Whether even replies that cannot wait, those to commands, are too many.
-        var isOverfull: Bool {
-            unsentBytes > 4 * limits.unsentBytesOfConnection + limits.replyBytes
-                || unsentBytes > limits.unsentBytesOfCall
-                    && server.unsentBytes > 2 * limits.unsentBytes + limits.replyBytes
+        /// Whether a reply of any size should be made.
+        var hasRoomForLargeReply: Bool { hasRoom && server.hasRoom }
+
+        /// Counts the memory of a request until ``release(_:for:)``, or returns false if there is no room for it.
+        ///
+        /// One connection may fill half of a limit.
+        func hold(_ bytes: Int, for kind: RequestBytes.Kind) -> Bool {
+            let limit = kind == .commands ? limits.commandBytes : limits.readBytes
+            let share = Limits.share(of: limit, holdingLittle: requestBytes[kind] <= 64 << 10)
+            guard requestBytes[kind] + bytes <= limit / 2, server.requestBytes[kind] + bytes <= share else {
+                return false
+            }
+            requestBytes[kind] += bytes
+            server.requestBytes[kind] += bytes
+            return true
         }
 
-        /// - Returns: Whether the sums are within their limits.
-        func addReceived(_ bytes: Int) -> Bool {
-            receivedBytes += bytes
-            server.receivedBytes += bytes
-            return receivedBytes <= limits.receivedBytesOfConnection && server.receivedBytes <= limits.receivedBytes
+        func release(_ bytes: Int, for kind: RequestBytes.Kind) {
+            requestBytes[kind] -= bytes
+            server.requestBytes[kind] -= bytes
         }
 
         func addUnsent(_ bytes: Int) {

@@ -7,6 +7,23 @@
         typealias InboundIn = HTTPServerRequestPart
         typealias OutboundIn = HTTPServerResponsePart
 
+        /// The handler in front of NIO's queue of pipelined requests. A decoded request takes many times its bytes.
+        final class PipeliningLimit: ChannelInboundHandler {
+            typealias InboundIn = HTTPServerRequestPart
+
+            private let transport: HTTP1Transport
+            private var requests = 0
+
+            init(_ transport: HTTP1Transport) { self.transport = transport }
+
+            func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+                if case .head = Self.unwrapInboundIn(data) { requests += 1 }
+                let limit = transport.connection.server.options.limits.pipelinedRequests
+                guard requests - (transport.call?.id ?? 0) <= limit else { return transport.connection.close() }
+                context.fireChannelRead(data)
+            }
+        }
+
         private let connection: Connection
         private var context: ChannelHandlerContext?
         /// The last call, which may have ended.
