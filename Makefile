@@ -116,11 +116,12 @@ sanitize-thread sanitize-address: sanitize-%: deps
 		'^Raft(Client|Platform)Tests' '^(?!Raft(Client|Platform)Tests)'
 
 # Attacks real nodes on their sockets, ten minutes or SECONDS long. Then their gateway for etcd's API, as long again.
+# Then both get bursts of legal, expensive requests, for six minutes.
 fuzz: SECONDS := 600
 fuzz: raft-check $(CHECKED)
 	@$(SWIFT) build $(PROVE) --product raftd
 	@$(CHECK) fuzz --duration $(SECONDS)
-	@DURATION=$(SECONDS) scripts/etcd/check.sh fuzz
+	@DURATION=$(SECONDS) scripts/etcd/check.sh fuzz bursts
 
 # Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
 generate: deps

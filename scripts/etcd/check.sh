@@ -1,7 +1,7 @@
 #!/bin/bash
 # Checks raftd's gateway for etcd's API from outside. Each part starts a new cluster of three, and gets the tools that it needs.
 #
-# usage: scripts/etcd/check.sh [PART...]    by default all parts but `fuzz`, as for `make check-etcd`
+# usage: scripts/etcd/check.sh [PART...]    by default all parts but `fuzz` and `bursts`, as for `make check-etcd`
 #
 #   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
 #   edges        locks, elections, large messages and other cases that they do not reach (`make test-plugins`)
@@ -12,6 +12,7 @@
 #   faults       the guarantees hold while nodes are killed, frozen and cut off, for DURATION seconds (120)
 #   checks       `model` and `faults` find faults that are planted for them
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
+#   bursts       legal, expensive requests cost no election and little memory, and others are served (`make fuzz`)
 #
 # BINARIES is the directory of raftd, with the traits Etcd and TLS; by default .build/static/release.
 # SYSTEM=etcd puts real etcd in its place, to test a check itself. Parts with TLS then fail.
@@ -80,6 +81,7 @@ for part; do
                 cluster bash -c 'compare "$@"' - "${model[@]}"
             ;;
         fuzz) $python "$here/fuzz.py" --seconds "${DURATION:-120}" ;;
+        bursts) $python "$here/bursts.py" && $python "$here/bursts.py" --follower ;;
         *) fail "unknown part '$part': the first lines of this file list them" ;;
     esac
 done
