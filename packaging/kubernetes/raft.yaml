@@ -118,7 +118,7 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 3
-          # Set no limit for the processor: a throttled leader misses heartbeats. Plan memory for twice the state.
+          # Set no limit for the processor: a throttled leader misses heartbeats. Plan memory for twice the state, and 1Gi.
           resources:
             requests: { cpu: 500m, memory: 1Gi }
           securityContext:
