@@ -24,9 +24,10 @@ struct TimerSchedule {
     /// Returns the time of the next command on this node's clock; `distantFuture` if there is none to propose.
     /// - Parameter deadline: The deadline of the state machine, in the log's time.
     func next(_ deadline: UInt64, _ engine: inout RaftEngine, at now: Instant) -> Instant {
-        // Entries of earlier terms that are not applied yet may end the timer.
+        // Entries of earlier terms that are not applied yet may end the timer. While the time stands still, a deadline
+        // comes no nearer, and the alarm would ring again and again.
         guard deadline != .max, !isRunning, engine.role == .leader, engine.halt == nil, !engine.hasFailed,
-            engine.appliedIndex >= engine.leadership.termStart
+            engine.appliedIndex >= engine.leadership.termStart, !engine.times.log.standsStill
         else { return .distantFuture }
         let due = now + (deadline - min(deadline, engine.logTime(at: now)))
         return deadline == lastDeadline ? max(due, notBefore) : due

@@ -13,6 +13,10 @@ package struct LogClock: Sendable {
     private var time: UInt64 = 0
     private var term = Term.zero
     private var since = Instant.origin
+    /// Whether a leader's time stands still, because no client could renew its lease.
+    private(set) var standsStill = false
+    /// A leader's applied index, and the last time at which it had grown or no entry was waiting.
+    private var progress = (applied: LogIndex.zero, at: Instant.origin)
 
     /// Begins the leadership of `term`.
     /// - Parameter last: The term of the last entry. The time of another leader may be ahead of that entry's, by the
@@ -21,13 +25,24 @@ package struct LogClock: Sendable {
         if self.term != last { time = 0 }
         self.term = term
         since = now
+        standsStill = false
+        progress.at = now
     }
+
+    /// Records a leader's applied and last index. Returns for how long entries have waited while none was applied.
+    mutating func measureStall(applied: LogIndex, last: LogIndex, at now: Instant) -> UInt64 {
+        if applied == last || applied != progress.applied { progress = (applied, now) }
+        return now - progress.at
+    }
+
+    /// Stops a leader's time, or lets it go on. Call `advance` first.
+    mutating func standStill(_ standsStill: Bool) { self.standsStill = standsStill }
 
     /// Advances a leader's time to `now`, and returns it.
     /// - Parameter longest: The longest time since the last call that counts. During a longer pause, no client could
     ///   renew its lease.
     mutating func advance(to now: Instant, longest: UInt64) -> UInt64 {
-        let passed = now - since <= longest ? now - since : 0
+        let passed = !standsStill && now - since <= longest ? now - since : 0
         time = min(max(time + passed, applied, 1), maximumWireValue - 1)
         since = now
         return time
@@ -51,6 +66,23 @@ extension RaftEngine {
     mutating func logTime(at now: Instant) -> UInt64 {
         guard role == .leader else { return times.log.estimate(at: now, longest: options.heartbeatInterval) }
         return times.log.advance(to: now, longest: options.electionTimeout.upperBound)
+    }
+
+    /// Advances a leader's time, and decides whether it runs until the next heartbeat. The decision is made here and
+    /// not for each stamp, so that it costs a write nothing.
+    mutating func reviewLogTime() {
+        // Without this, a quiet time would look like a pause of this node.
+        _ = logTime(at: now)
+        // Applying is the last step of a renewal, so this also shows a disk that hangs and a quorum that is missing.
+        let stall = times.log.measureStall(applied: appliedIndex, last: log.last.index, at: now)
+        let isStalled = stall > options.electionTimeout.upperBound
+        times.log.standStill(isStalled || refusesAllCommands)
+    }
+
+    /// Whether this leader refuses each command, however small it is.
+    private var refusesAllCommands: Bool {
+        halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
+            || applySubmitted - appliedIndex >= options.inboxCalls
     }
 
     /// The stamp for a leader's entries and heartbeats; nil if the state machine does not use time.

@@ -325,7 +325,8 @@ public struct EntryPosition: Hashable, Sendable {
     /// The log's time when the leader appended the entry (rule K3).
     ///
     /// It begins at zero, never goes back, and never runs faster than real time, apart from the drift of clocks. It
-    /// stands still while there is no leader. Without ``StateMachine/usesTime`` only client sessions advance it.
+    /// stands still while the cluster takes no commands. Without ``StateMachine/usesTime`` only client sessions
+    /// advance it.
     public var time: Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
 
     /// Creates a position for tests of a state machine.

@@ -54,7 +54,7 @@
         // Client sessions.
         case applyRepeated, loseSessions, expireByLocalClock, executeExpired
         // The log's time, and timers.
-        case stampOnlyOwn, countPause, continueOtherTerm, timerTooEarly, timerWithoutBrake
+        case stampOnlyOwn, countPause, countOutage, continueOtherTerm, timerTooEarly, timerWithoutBrake
         // The storage in LMDB.
         case commitWithoutSync, commitWithoutMetaSync, splitCommit, splitBatch, recoverUnverified, serveUnverified
         case ignoreDirtyFlag, writeAfterFailedCommit, ignoreFailedCommit, openWithoutLock, ignoreFullDisk

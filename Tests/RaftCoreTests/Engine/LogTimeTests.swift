@@ -25,6 +25,89 @@ struct LogTimeTests {
         return last?.extensions(at: 0)?.leaderTime.map { $0 / millisecond }
     }
 
+    /// Lets node 2 and the leader store all entries, and the leader apply them.
+    private static func applyAll(_ leader: inout TestEngine) {
+        leader.settle([2])
+        leader.step(.applied(through: leader.engine.log.last.index))
+    }
+
+    /// Returns a leader of three nodes that has applied its log.
+    private static func leader(_ options: RaftOptions = RaftOptions()) throws -> TestEngine {
+        var leader = try node(options)
+        leader.lead()
+        applyAll(&leader)
+        return leader
+    }
+
+    /// Leads for this number of heartbeats, which the followers answer. Returns the milliseconds that the log counts.
+    private static func count(_ leader: inout TestEngine, heartbeats: Int, lacksRoom: Bool = false) -> UInt64 {
+        let before = leader.engine.logTime(at: leader.now)
+        for _ in 0..<heartbeats {
+            leader.beat([], times: 1)
+            for peer in leader.engine.others { leader.beat(peer.id.rawValue, lacksRoom: lacksRoom) }
+        }
+        #expect(leader.engine.role == .leader)
+        return (leader.engine.logTime(at: leader.now) - before) / millisecond
+    }
+
+    @Test("The time stands still while the disks of the followers are full, and then goes on (K3, D4)")
+    func fullQuorum() throws {
+        var leader = try Self.leader()
+        #expect(Self.count(&leader, heartbeats: 200, lacksRoom: true) <= 100)
+        #expect(Self.count(&leader, heartbeats: 200) >= 9900)
+    }
+
+    @Test("The time stands still while the disk of the only voter is full (K3, D4)")
+    func fullAlone() throws {
+        var leader = try TestEngine(1, TestEngine.membership([1]))
+        leader.lead(with: [])
+        leader.step(.applied(through: leader.engine.log.last.index))
+        leader.propose([[1]])
+        leader.refuse()
+        #expect(Self.count(&leader, heartbeats: 200) <= 50)
+    }
+
+    @Test("The time stands still while the state machine of the leader has halted (K3, C11)")
+    func halted() throws {
+        var leader = try TestEngine(1, TestEngine.membership([1]))
+        leader.lead(with: [])
+        leader.step(.machineHalted(RaftStatus.Halt(index: 1, reason: "a test")))
+        #expect(Self.count(&leader, heartbeats: 200) <= 50)
+    }
+
+    @Test(
+        "The time stands still while the disks of the followers or the state machine hang (K3, D5)",
+        arguments: [true, false])
+    func hanging(isCommitted: Bool) throws {
+        var leader = try Self.leader()
+        leader.propose([[1]])
+        leader.settle(isCommitted ? [2] : [])
+        #expect(Self.count(&leader, heartbeats: 200) <= 400)
+        Self.applyAll(&leader)
+        #expect(Self.count(&leader, heartbeats: 200) >= 9950)
+    }
+
+    @Test(
+        "The time goes on in a cluster in which entries always wait, also if each write is slow (K3)",
+        arguments: [(4, 3950), (20, 6000)] as [(Int, UInt64)])
+    func busy(heartbeatsPerWrite: Int, atLeast: UInt64) throws {
+        var leader = try Self.leader()
+        var counted: UInt64 = 0
+        for _ in 0..<20 {
+            leader.propose([[1]])
+            leader.persist()
+            counted += Self.count(&leader, heartbeats: heartbeatsPerWrite)
+            Self.applyAll(&leader)
+        }
+        #expect(counted >= atLeast)
+    }
+
+    /// K3: a leader does not count the time in which it refuses all commands.
+    static func skipsOutage(_ options: RaftOptions) throws -> Bool {
+        var node = try leader(options)
+        return count(&node, heartbeats: 200, lacksRoom: true) <= 100
+    }
+
     @Test("Stamps count towards the limit of uncommitted bytes (P8, K3)")
     func limit() throws {
         var options = RaftOptions()
@@ -50,6 +133,7 @@ struct LogTimeTests {
         leader.pass(milliseconds: 2)
         leader.change(TestEngine.added(4, as: .learner))
         #expect(leader.engine.effective.id == leader.engine.log.last && Self.stamp(leader) == 9)
+        Self.applyAll(&leader)
         let began = leader.now
         let sent = leader.beat([2], times: 40).heartbeats.last?.time
         #expect(sent == 9 * Self.millisecond + (leader.now - began) + 1)

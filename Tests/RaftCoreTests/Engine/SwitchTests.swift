@@ -16,7 +16,7 @@
             (.tellForwarderLater, told), (.forwardTruncated, LostLeadershipTests.survivesTruncation),
             (.forwardCovered, LostLeadershipTests.staysUnknownUnderSnapshot),
             (.countPause, LogTimeTests.skipsPause), (.continueOtherTerm, LogTimeTests.ignoresOtherTerm),
-            (.timerWithoutBrake, TimerTests.slowsDown),
+            (.timerWithoutBrake, TimerTests.slowsDown), (.countOutage, LogTimeTests.skipsOutage),
         ]
 
         @Test(

@@ -113,7 +113,7 @@
             case .believeUnasked: "N6"
             case .redialWithoutPause: "P5"
             case .recoverInTwoCommits: "Q1"
-            case .stampOnlyOwn, .countPause, .continueOtherTerm: "K3"
+            case .stampOnlyOwn, .countPause, .countOutage, .continueOtherTerm: "K3"
             case .timerTooEarly, .timerWithoutBrake: "K4"
             }
         }

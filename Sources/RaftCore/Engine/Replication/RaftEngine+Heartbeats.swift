@@ -23,8 +23,7 @@ extension RaftEngine {
         // a pause are skipped.
         let missed = (now - times.heartbeat) / options.heartbeatInterval
         times.heartbeat = times.heartbeat + (missed + 1) * options.heartbeatInterval
-        // Without this, a quiet time would look like a pause of this node (rule K3).
-        _ = logTime(at: now)
+        reviewLogTime()
         endDepartures()
         startReadRound()
         advanceMembership()
