@@ -51,6 +51,22 @@ struct DataDirectoryTests {
         #expect(try start().count == 0)
     }
 
+    @Test(
+        "The memory limit is the lowest of a cgroup and its parents, in both versions (C12)",
+        arguments: [("0::/a/b", "", "memory.max"), ("4:memory:/a/b", "/memory", "memory.limit_in_bytes")])
+    func memoryLimit(cgroup: String, mount: String, name: String) throws {
+        try place.open().close()
+        let root = place.data
+        #expect(MemoryLimits.lowestLimit(ofCgroups: [cgroup], under: root) == .max)
+        for (folder, limit) in [("", "900"), ("/a", "500"), ("/a/b", "max")] {
+            mkdir(root + mount + folder, 0o700)
+            let file = try #require(fopen("\(root)\(mount)\(folder)/\(name)", "w"))
+            fputs(limit + "\n", file)
+            fclose(file)
+        }
+        #expect(MemoryLimits.lowestLimit(ofCgroups: ["3:cpu:/c", cgroup], under: root) == 500)
+    }
+
     @Test("A store into the counter of crashes that the file system cannot take does not end the process (C12, D4)")
     func refusedStore() throws {
         let storage = try place.open()

@@ -85,7 +85,8 @@ extension Diagnosis {
                 saying: "the state machine of node \(id) has halted before entry \(halt.index): \(halt.reason)",
                 advice: halt.isTemporary
                     ? "remove the cause; the state machine then resumes by itself"
-                    : "install a program that can apply the entry, and restart the node; delete nothing",
+                    : "give the node more memory if it lacked that, or else install a program that can apply the "
+                        + "entry; then restart the node, and keep its data",
                 run: halt.isTemporary ? log : "systemctl restart raftd@\(id)")
             if !halt.isTemporary, row.votes { found.append(delayingRestart(found.removeLast())) }
         }

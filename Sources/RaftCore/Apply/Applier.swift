@@ -439,6 +439,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                 state.condition = .failed
                 store.close()
             }
+            crashes.allowAnotherAttempt()
             outputs.finish()
             completion()
         }

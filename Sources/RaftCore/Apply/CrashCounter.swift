@@ -21,19 +21,22 @@ package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
         number & Self.snapshotBit == 0 ? "applied entry \(index)" : "restored the snapshot at entry \(index)"
     }
     /// The reason for a state machine that halts before this work.
-    var reasonToHalt: String { "the process crashed \(CrashCounter.limit) times while the state machine \(self)" }
+    var reasonToHalt: String {
+        "the process crashed \(CrashCounter.limit) times while the state machine \(self), or was killed for lack of "
+            + "memory"
+    }
 }
 
 /// Counts the processes that ended while the state machine did the same work, so that the state machine can halt before
 /// it (rule C12).
 ///
-/// The counter is in memory that outlives the process, such as a mapped file. It has four numbers: the present work, or
-/// 0; the work during which processes have ended; how many have; and the program that they ran.
+/// The counter is in memory that outlives the process, such as a mapped file. It has five numbers: the present work, or
+/// 0; the work during which processes have ended; how many have; the program that they ran; and their memory limits.
 ///
 /// `@unchecked Sendable`: the numbers are atomic, and `lastCrash` changes only before the node starts.
 package final class CrashCounter: @unchecked Sendable {
     /// The size of the memory in bytes.
-    package static let size = 32
+    package static let size = 40
     /// The number of crashes after which the state machine halts.
     package static let limit: UInt64 = 3
 
@@ -73,12 +76,19 @@ package final class CrashCounter: @unchecked Sendable {
         if numbers[1].load(ordering: .relaxed) == work.number { numbers[2].store(0, ordering: .relaxed) }
     }
 
+    /// Lets the next process try the work once more. The cause may have been a lack of memory, and not the work.
+    func allowAnotherAttempt() { numbers[2].store(min(count, Self.limit - 1), ordering: .relaxed) }
+
     // MARK: Starts
 
     /// Counts the end of the last process, if the state machine was at work then. Crashes of another program do not
     /// count.
-    /// - Parameter program: A number that differs between programs.
-    package func start(program: UInt64) {
+    /// - Parameters:
+    ///   - program: A number that differs between programs.
+    ///   - memoryLimits: A number that changes with the memory that the process may use.
+    package func start(program: UInt64, memoryLimits: UInt64 = 0) {
+        let hasOtherLimits = numbers[4].exchange(memoryLimits, ordering: .relaxed) != memoryLimits
+        defer { if hasOtherLimits { allowAnotherAttempt() } }
         let work = numbers[0].exchange(0, ordering: .relaxed)
         guard numbers[3].exchange(program, ordering: .relaxed) == program else {
             numbers[2].store(0, ordering: .relaxed)

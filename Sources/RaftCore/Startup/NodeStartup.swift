@@ -169,8 +169,8 @@ package struct NodeStartup: Sendable {
         if let crash = crashes.lastCrash {
             tracer.warning(
                 .machineCrashed,
-                "the process crashed while the state machine \(crash): this was crash \(crashes.count) at that entry, "
-                    + "and after \(CrashCounter.limit) the state machine halts",
+                "the process crashed while the state machine \(crash), or was killed for lack of memory: this was "
+                    + "crash \(crashes.count) at that entry, and after \(CrashCounter.limit) the state machine halts",
                 fields: [.index(crash.index.rawValue), .count(Int(crashes.count))])
         }
         return crashes

@@ -19,7 +19,7 @@ extension CrashCounter {
             throw StorageError(system: errno, "map", file.path)
         }
         let counter = CrashCounter(address) { MappedFiles.unmap(address, size: CrashCounter.size) }
-        counter.start(program: program)
+        counter.start(program: program, memoryLimits: MemoryLimits.fingerprint)
         return counter
     }
 

@@ -69,6 +69,8 @@ extension ClusterCore {
     /// Shuts the node down as an administrator does: work ordered before is completed.
     func shutDown(_ node: SimulatedNode, restartAfter span: UInt64) {
         guard let process = node.process, node.isWorking else { return }
+        // After an orderly stop, the state machine may get the command once more (rule C12).
+        if node.defect?.crashes == 3 { node.defect?.crashes = 2 }
         process.driver?.requestStop { [unowned self] in
             guard !process.isDead else { return }
             world.after(0) { [unowned self] in

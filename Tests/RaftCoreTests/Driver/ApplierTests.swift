@@ -183,7 +183,8 @@ struct ApplierTests {
             _ = try broken.propose(command, nil)
             _ = try corrected.propose(command, nil)
         }
-        #expect(broken.failures == ["2: the process crashed 3 times while the state machine applied entry 2"])
+        let reason = "the process crashed 3 times while the state machine applied entry 2"
+        #expect(broken.failures == ["2: \(reason), or was killed for lack of memory"])
         try broken.install(try corrected.view(), log: corrected.log)
         #expect(try broken.look().total == 6)
     }
@@ -198,7 +199,8 @@ struct ApplierTests {
         try broken.install(try corrected.view(), log: corrected.log)
         #expect(
             broken.failures == [
-                "1: the process crashed 3 times while the state machine restored the snapshot at entry 1"
+                "1: the process crashed 3 times while the state machine restored the snapshot at entry 1, or was "
+                    + "killed for lack of memory"
             ])
         _ = try corrected.propose(2, nil)
         try broken.install(try corrected.view(), log: corrected.log)

@@ -65,6 +65,33 @@ struct CrashCounterTests {
         #expect(counter.count == (isSameWork ? 0 : 2))
     }
 
+    @Test("After an orderly stop, a halted node tries once more (C12)")
+    func orderlyStop() throws {
+        let crashes = CrashCounter.crashed(at: .applying(3))
+        let bench = try DriverBench(crashes: crashes)
+        bench.lead()
+        bench.propose(1)
+        bench.settle()
+        #expect(bench.engine.halt?.index == 3)
+        #expect(bench.stop())
+        crashes.start(program: 1)
+        #expect(crashes.barrier == nil)
+        crashes.crash(at: .applying(3))
+        #expect(crashes.barrier == .applying(3))
+    }
+
+    @Test("With another memory limit, a node tries once more (C12)", arguments: [true, false])
+    func memoryLimit(hasHalted: Bool) {
+        for _ in 1...2 { counter.crash(at: .restoring(7)) }
+        counter.begin(.restoring(7))
+        if hasHalted { counter.start(program: 1) }
+        counter.start(program: 1, memoryLimits: 5)
+        #expect(counter.barrier == nil)
+        counter.begin(.restoring(7))
+        counter.start(program: 1, memoryLimits: 5)
+        #expect(counter.barrier == .restoring(7))
+    }
+
     @Test("A changed program begins a new count (C12)")
     func program() {
         for _ in 1...3 { counter.crash(at: .applying(7)) }

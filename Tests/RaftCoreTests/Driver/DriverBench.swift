@@ -25,7 +25,8 @@ final class DriverBench {
     init(
         _ membership: Membership = TestEngine.membership([1]), commitsInstantly: Bool = false, isInline: Bool = true,
         options: RaftOptions = RaftOptions(), marks: MarkHistory? = nil,
-        tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil, keepsSnapshots: Bool = false
+        tracer: RaftTracer = .silent, machine: (any StateMachine)? = nil, keepsSnapshots: Bool = false,
+        crashes: CrashCounter = CrashCounter()
     ) throws {
         let machine = machine ?? ListMachine(isInline: isInline)
         self.storage = CountingStorage(commitsInstantly: commitsInstantly, keepsSnapshots: keepsSnapshots)
@@ -49,7 +50,7 @@ final class DriverBench {
         let host = NodeHost(
             startup, engine, storage: storage, storageQueue: environment.storage, transport: transport,
             environment: environment)
-        driver = Driver(machine, engine, on: host, crashes: CrashCounter(), tracer: tracer) {
+        driver = Driver(machine, engine, on: host, crashes: crashes, tracer: tracer) {
             [failures] in failures.append(.failure($0))
         }
         driver.begin()
