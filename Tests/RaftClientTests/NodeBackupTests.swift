@@ -15,7 +15,10 @@ import Testing
 @Suite("A node gives backups", .timeLimit(.minutes(1)))
 struct NodeBackupTests {
     /// Runs `body` with a cluster of one node that has some keys, and with a client.
-    private func withNode(_ body: (DaemonNode, RaftClient, String) async throws -> Void) async throws {
+    /// - Parameter isFormed: If false, the node has neither a cluster nor keys.
+    private func withNode(
+        isFormed: Bool = true, _ body: (DaemonNode, RaftClient, String) async throws -> Void
+    ) async throws {
         let temporary = try TemporaryDirectory()
         let directory = temporary.path
         let registry = try ModuleRegistry(modules: [.machine("keyvalue") { _ in KeyValueMachine() }])
@@ -28,9 +31,9 @@ struct NodeBackupTests {
                 raft: { snapshotRetained: 0 }
                 """, path: "node.yaml", registry: registry)
         let node = try await DaemonNode.start(configuration: configuration, registry: registry, tracer: .silent)
-        try await node.raft.bootstrap([1: "unix:\(directory)/s"])
+        if isFormed { try await node.raft.bootstrap([1: "unix:\(directory)/s"]) }
         let client = RaftClient(endpoints: [try RaftAddress("unix:\(directory)/c")], timeout: .seconds(20))
-        try await put(client, 0)
+        if isFormed { try await put(client, 0) }
         try await body(node, client, directory)
         await client.close()
         await node.shutdown()
@@ -46,6 +49,17 @@ struct NodeBackupTests {
             return nil
         } catch {
             return error.code
+        }
+    }
+
+    @Test("A node that has never caught up gives no stale backup (R8)")
+    func notCaughtUp() async throws {
+        try await withNode(isFormed: false) { _, _, directory in
+            let address = try RaftAddress("unix:\(directory)/c")
+            let client = RaftClient(endpoints: [address], timeout: .seconds(20), followsLeader: false)
+            let error = await #expect(throws: RaftError.self) { try await client.beginBackup(stale: true) }
+            #expect(error?.code == .tooStale)
+            await client.close()
         }
     }
 

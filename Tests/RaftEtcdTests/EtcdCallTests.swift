@@ -32,6 +32,25 @@
             }
         }
 
+        @Test("A member that has not caught up is unavailable for reads, says so in its status, and is alive (R8)")
+        func notCaughtUp() throws {
+            try EmbeddedGateway.run { gateway, client in
+                gateway.cluster.failure = RaftError(.tooStale, "test")
+                let range = PBRange.with {
+                    $0.key = data("a")
+                    $0.serializable = true
+                }
+                let calls = [
+                    try client.open("KV/Range", range), try client.open("Cluster/MemberList", PBMemberList()),
+                    try client.open("Maintenance/Alarm", PBAlarm()),
+                ]
+                #expect(calls.allSatisfy { $0.failure == .notCaughtUp })
+                let status = try client.call("Maintenance/Status", PBEmpty(), as: PBStatusReply.self)
+                #expect(status.errors.contains(EtcdError.notCaughtUp.message))
+                #expect(try gateway.connect(http2: false).send("GET /livez HTTP/1.1\r\n\r\n").contains(" 200 "))
+            }
+        }
+
         @Test("A role allows only its calls (N3)")
         func roles() throws {
             try EmbeddedGateway.run { gateway, _ in

@@ -16,7 +16,7 @@ struct MemoryClusterTests {
         for id in cluster.ids {
             let node = try #require(cluster.nodes[id])
             let values = try await poll("node \(id) applies all") {
-                let values = try await node.read(.stale) { $0.values }
+                let values = (try? await node.read(.stale) { $0.values }) ?? []
                 return values.count == 100 ? values : nil
             }
             #expect(values == Array(1...100))
@@ -37,7 +37,9 @@ struct MemoryClusterTests {
         // The former leader restarts with its data, and catches up.
         try await cluster.start(id)
         let back = try #require(cluster.nodes[id])
-        _ = try await poll("it catches up") { try await back.read(.stale) { $0.values.count } == 51 ? true : nil }
+        _ = try await poll("it catches up") {
+            (try? await back.read(.stale) { $0.values.count }) == 51 ? true : nil
+        }
         await cluster.stopAll()
     }
 

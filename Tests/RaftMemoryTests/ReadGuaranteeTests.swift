@@ -44,7 +44,7 @@ struct ReadGuaranteeTests {
         let id = try #require(cluster.ids.first { cluster.nodes[$0] !== leader })
         let node = try #require(cluster.nodes[id])
         _ = try await poll("it has the entry") {
-            try await node.read(.stale) { $0.values.count } == 1 ? true : nil
+            (try? await node.read(.stale) { $0.values.count }) == 1 ? true : nil
         }
         for other in cluster.ids where other != id { await cluster.stop(other) }
         try await node.wait(for: RaftCondition("a state") { $0.leader == nil }, atMost: .seconds(30))

@@ -76,13 +76,15 @@ struct StreamTests {
         await node.shutdown()
     }
 
-    @Test("A stream on a member gets the state of an installed snapshot, and ends when the member is removed")
+    @Test("A new member refuses streams until it has the snapshot, and ends them when it is removed (R8)")
     func snapshotAndRemoval() async throws {
         let (leader, new) = (try await startAlone(), try await start(2))
-        let stream = try await opened(on: new, .stale)
+        #expect(await end(of: new.stream("total", .stale)) == .tooStale)
         _ = try await leader.propose(7)
         _ = try await leader.compact()
         _ = try await leader.change([.add(2, addresses: ["memory:2"], as: .learner)])
+        try await new.wait(for: .applied(leader.status().commitIndex))
+        let stream = new.stream("total", .stale)
         #expect(try await stream.first { _ in true } == 7)
         let metrics = await new.metrics()
         #expect(metrics.snapshots.installed == 1 && metrics.openStreams == 1)

@@ -49,6 +49,8 @@
         static let stopped = etcd(.unavailable, "server stopped")
         /// The request may have had its effect.
         static let timedOut = etcd(.unavailable, "request timed out")
+        static let notCaughtUp = Self(
+            .unavailable, "this member has not caught up since it joined or lost data: ask another member")
         static let replyTooLarge = Self(.resourceExhausted, "the reply would be too large: read the keys with a limit")
 
         /// Translates an error of the node or the state machine.
@@ -65,7 +67,9 @@
             if let refusal = error.refusal(as: KeyValueError.self) { return translate(refusal) }
             guard error.outcome != .unknown else { return .timedOut }
             switch error.code {
-            case .notLeader, .notFormed, .unconfirmed, .tooStale, .termChanged, .timedOut: return .noLeader
+            case .notLeader, .notFormed, .unconfirmed, .termChanged, .timedOut: return .noLeader
+            // The gateway sets no limit of age, so there is no other cause.
+            case .tooStale: return .notCaughtUp
             case .stopped, .removed, .halted, .failed, .amnesiac, .cancelled: return .stopped
             case .overloaded: return .tooManyRequests
             case .diskFull: return .noSpace

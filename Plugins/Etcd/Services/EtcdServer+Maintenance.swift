@@ -6,10 +6,13 @@
 
     extension EtcdServer {
         /// Passes the node's status to `body`, with its own state. That is nil for a witness, and for a node that has
-        /// halted.
+        /// halted. A node that has not caught up knows neither members nor alarms, and tells only its status.
         private func inspect(for call: Call, _ body: @escaping (RaftStatus, KeyValueMachine?) -> Void) {
             batches.copyState(linearizable: false, for: call) { [self] machine in
                 if case .failure(.tooManyRequests) = machine { return call.fail(EtcdError.tooManyRequests) }
+                if case .failure(.notCaughtUp) = machine, call.method != .status {
+                    return call.fail(EtcdError.notCaughtUp)
+                }
                 node.status { body($0, try? machine.get()) }
             }
         }
@@ -49,7 +52,11 @@
                 (reply.isLearner, reply.downgradeInfo) = (!status.membership.isVoter(status.node), PBEmpty())
                 if status.leader == nil { reply.errors.append(EtcdError.noLeader.message) }
                 if status.lacksSpace(machine) { reply.errors.append("memberID:\(status.node) alarm:NOSPACE") }
-                if let reason = status.halt?.reason ?? status.failure { reply.errors.append(reason) }
+                if let reason = status.halt?.reason ?? status.failure {
+                    reply.errors.append(reason)
+                } else if machine == nil, !status.isWitness {
+                    reply.errors.append(EtcdError.notCaughtUp.message)
+                }
                 call.finish(with: reply)
             }
         }
@@ -134,7 +141,8 @@
             // A probe wants its answer now, and not after the next election.
             if needsLeader, !node.hasLeader { return show("RAFT NO LEADER") }
             batches.copyState(linearizable: needsLeader, for: call) { machine in
-                if case .failure(let error) = machine {
+                // A member that catches up is alive, and a restart would only delay it.
+                if case .failure(let error) = machine, error != .notCaughtUp {
                     show(error == .noLeader ? "RAFT NO LEADER" : "RANGE ERROR")
                 } else {
                     show(nil)

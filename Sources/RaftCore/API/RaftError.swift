@@ -73,7 +73,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let termChanged = Code(.termChanged)
         /// The leader did not confirm a follower's read in time, or the follower is too far behind: ask another node.
         public static let unconfirmed = Code(.unconfirmed)
-        /// The state of the node is older than the read allows: ask another node.
+        /// The state of the node is older than the read allows, or the node has never caught up: ask another node.
         public static let tooStale = Code(.tooStale)
         /// The client session is closed or has expired, or the client said that it has the result: this attempt
         /// executed nothing (rule W4). An earlier attempt at the same command may have been applied.

@@ -29,6 +29,8 @@ public struct ReadGuarantee: Hashable, Sendable {
     package static let follower = ReadGuarantee(kind: .follower)
 
     /// The present state of the node's state machine, which may be behind the cluster by any time (rule R7).
+    ///
+    /// A node that is new or has lost its data fails the read with `tooStale`, until it has caught up once (rule R8).
     public static let stale = ReadGuarantee(kind: .anyAge)
 
     /// A state that was current at most `age` ago, by the node's own clock (rule R7).

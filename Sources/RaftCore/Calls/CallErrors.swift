@@ -46,6 +46,14 @@ struct CallErrors {
         }
     }
 
+    /// The error for a read of any age on a node that does not know the state yet (rule R8).
+    var notCaughtUp: RaftError {
+        RaftError(
+            .tooStale,
+            "node \(host.node) has not caught up with its cluster since it joined or lost data, so it does not know "
+                + "the state: try again, or ask another node")
+    }
+
     /// Returns the reason why no leader can be elected; nil if enough voters may be running and answer in time.
     private func reasonForNoLeader(_ engine: RaftEngine, at now: Instant) -> String? {
         // Without a leader, a voter hears from all other running voters. A node that does not vote may hear from none

@@ -169,7 +169,11 @@ final class PendingCalls {
         } else if reads.count + applyQueue.count >= limit {
             fail(read, .tooManyCalls)
         } else if kind == .anyAge, !engine.isWitness {
-            applyQueue.submit(.read(read, .round), &engine)
+            if engine.hasCaughtUp {
+                applyQueue.submit(.read(read, .round), &engine)
+            } else {
+                fail(read, errors.notCaughtUp)
+            }
         } else {
             lastRead.rawValue += 1
             reads[lastRead] = read

@@ -26,7 +26,8 @@ extension Driver {
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
             case .logTime(let completion): completion(.success(.nanoseconds(engine.logTime(at: now))))
             case .status(let completion): completion(status(at: now))
-            case .metrics(let completion) where phase == .stopped: completion(metrics(at: now))
+            // A state machine that has not caught up would report that it is empty (rule R8).
+            case .metrics(let completion) where phase == .stopped || !engine.hasCaughtUp: completion(metrics(at: now))
             case .metrics(let completion):
                 applyQueue.measure(metrics(at: now), &engine, on: host, completion: completion)
             case .vitals(let completion): completion(NodeVitals(metrics(at: now), engine, on: host, at: now))

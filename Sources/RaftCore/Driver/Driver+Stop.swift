@@ -31,6 +31,7 @@ extension Driver {
 
     func stop(_ completion: @escaping @Sendable () -> Void) {
         guard phase != .stopped else { return completion() }
+        if engine.canRecordCommit { step(.commitRecordDue) }
         // Carry out all earlier effects first. Storage is closed after them.
         repeat {
             execute()

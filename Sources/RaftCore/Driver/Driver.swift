@@ -39,6 +39,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// The start time of the current turn.
     @exclusivity(unchecked) private(set) var now: Instant
     @exclusivity(unchecked) private var alarm: Alarm
+    @exclusivity(unchecked) private var commitRecord = CommitRecordSchedule()
     // The input and the effects of the current turn. They are kept between turns to reuse their memory.
     @exclusivity(unchecked) private var contents = Mailbox.Contents()
     @exclusivity(unchecked) private var inHand = Effects()
@@ -156,9 +157,17 @@ package final class Driver: Job, @unchecked Sendable {
         guard !contents.reads.isEmpty else { return }
         for read in contents.reads {
             observer.readArrived(read.kind)
+            if case .anyAge = read.kind { prepareStaleRead() }
             if let input = calls.admit(read, as: read.kind, &engine, at: now) { step(input) }
         }
         contents.reads.clear()
+    }
+
+    /// Makes sure that a read of any age sees the state with which this node has caught up (rule R8).
+    private func prepareStaleRead() {
+        if engine.isCatchUpUnrecorded { step(.commitRecordDue) }
+        // The read goes straight to the state machine. At a start it would overtake the snapshot and the log.
+        if !engine.effects.orders.isEmpty { execute() }
     }
 
     /// Passes a peer's message to the engine.
@@ -256,6 +265,7 @@ package final class Driver: Job, @unchecked Sendable {
         observer.timerRang(late: now - alarm.deadline)
         alarm.rang()
         if now >= engine.nextDeadline { step(.deadlineReached) }
+        if commitRecord.isDue(&engine, at: now) { step(.commitRecordDue) }
         if let input = observer.checkSlowness(&engine, at: now) { step(input) }
     }
 }

@@ -41,6 +41,8 @@ package enum Input: Sendable {
     indirect case writesRefused([WriteID], String)
     /// Storage answered `Effect.probeDisk`.
     case diskProbed(hasRoom: Bool)
+    /// The commit index must be written, because no other write is in sight that would carry it (rule R8).
+    case commitRecordDue
     /// The log may take this number of bytes on the disk (rule D14).
     case logRoomMeasured(UInt64)
     /// The state machine has applied all entries up to this index.

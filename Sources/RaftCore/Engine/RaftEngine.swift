@@ -35,6 +35,8 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var applySubmitted = LogIndex.zero
     /// The last entry that the state machine has reported as applied.
     package internal(set) var appliedIndex = LogIndex.zero
+    /// The commit index that storage had recorded before this start (rule R8).
+    let commitAtStart: LogIndex
 
     // The parts that all nodes use. Each has the methods that change it.
     /// The configurations in the log, and the place of this node in them.
@@ -80,6 +82,7 @@ package struct RaftEngine: Hashable, Sendable {
         // A snapshot covers only committed entries. The commit hint shows which later entries were committed (rule C6).
         let covered = max(recovered.terms.base.index, recovered.snapshot?.last.index ?? .zero)
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
+        commitAtStart = hardState.commitHint
         snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot)
         joining = Joining(wayToBeginAnew: recovered.wayToBeginAnew)
         // The state machine is restored before entries are applied (rule S2).
@@ -117,6 +120,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .persisted(let id): persisted(id)
         case .writesRefused(let ids, let reason): writesRefused(ids, reason)
         case .diskProbed(let hasRoom): diskProbed(hasRoom)
+        case .commitRecordDue: recordCommit()
         case .logRoomMeasured(let bytes): health.room.forLog = bytes
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index): return applied(through: index)

@@ -29,6 +29,7 @@
         case readWithoutRound, lateRoundConfirms, forgetReadsOnStepDown, readBeforeApplied
         case leaseFromReceipt, ignoreDrift, leaseWithoutSecondLook, leaseFromMinority, forgetPromise
         case keepLeaseAfterTransfer, voteAfterRestart, readAtOwnCommit, ageFromLeader, answerUnconfirmed
+        case answerBeforeCatchUp
         // Membership.
         case formWithoutAllAnswers, announceBeforeDurable, ignoreMark, acceptSuperseded
         case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked

@@ -143,11 +143,14 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     }
 
     func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
-        if isStale { return offer(attempts: 3, completion) }
-        // A deposed leader that does not know it yet may lack acknowledged writes (rule R1).
-        calls.read(.linearizable, nil, nil) { [self] result in
+        // A deposed leader that does not know it yet may lack acknowledged writes (rule R1), and a node that has not
+        // caught up may have nothing (rule R8).
+        calls.read(isStale ? .stale : .linearizable, nil, nil) { [self] result in
             switch result {
             case .success: offer(attempts: 3, completion)
+            // The snapshot fails too on a witness and after a halt, and its error says more.
+            case .failure(let error) where isStale && [.notLeader, .halted].contains(error.code):
+                offer(attempts: 3, completion)
             case .failure(let error): completion(.failure(error))
             }
         }

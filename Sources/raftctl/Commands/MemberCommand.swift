@@ -36,6 +36,10 @@ struct MemberListCommand: AsyncParsableCommand {
         let report = try await Survey(global).persistentReport(
             on: asked, timeout: global.timeout.duration, findsLeader: !global.noFollow)
         guard let status = report.leader ?? report.answers.first else { throw report.noAnswer(within: global.timeout) }
+        guard !status.membership.isEmpty else {
+            let message = "node \(status.node) does not know the members yet: try again, or ask another node"
+            throw Failure(.unreachable, message, code: .notFormed)
+        }
         switch global.output {
         case .text: try StandardOutput.write(Self.table(status))
         case .json:

@@ -23,7 +23,11 @@ struct DriverMarkTests {
         }
         #expect(try MarkedStorageTests.mark(history.last)?.last == bench.engine.log.last)
         #expect(bench.environment.now() - written <= 1_000_000_000)
-        // Without new entries the mark is not written.
+        for _ in 0..<40 where bench.engine.canRecordCommit {
+            bench.ring()
+            bench.settle()
+        }
+        // Once the commit index is recorded, neither the data nor the mark is written without new entries.
         let steps = history.images.count
         for _ in 0..<40 {
             bench.ring()

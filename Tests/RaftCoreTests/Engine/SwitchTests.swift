@@ -17,6 +17,7 @@
             (.forwardCovered, LostLeadershipTests.staysUnknownUnderSnapshot),
             (.countPause, LogTimeTests.skipsPause), (.continueOtherTerm, LogTimeTests.ignoresOtherTerm),
             (.timerWithoutBrake, TimerTests.slowsDown), (.countOutage, LogTimeTests.skipsOutage),
+            (.answerBeforeCatchUp, FirstCatchUpTests.refusesAtFirst),
         ]
 
         @Test(

@@ -80,7 +80,7 @@ struct StoredStateTests {
         cluster.raft(follower)?.read(
             .stale, completion: { if case .failure(let error) = $0 { refusal.withLock { $0 = error.code } } })
         try cluster.run(for: second)
-        #expect(refusal.withLock { $0 } == .unconfirmed)
+        #expect(refusal.withLock { $0 } == .tooStale)
         cluster.core.endNetworkFault(after: 0)
         #expect(try hasCaughtUp(follower, in: cluster))
         #expect(cluster.core.world.coverage[.stateCopied] == 1)

@@ -53,6 +53,7 @@
             case .keepLeaseAfterTransfer: "R5"
             case .voteAfterRestart: "R6"
             case .readAtOwnCommit, .ageFromLeader, .answerUnconfirmed: "R7"
+            case .answerBeforeCatchUp: "R8"
             case .formWithoutAllAnswers, .announceBeforeDurable: "M9"
             case .ignoreMark, .leaveReturnedOut: "M10"
             case .leaveOutdatedOut: "M11"

@@ -38,7 +38,9 @@
             // Needs a leader that has heard from an earlier leader than that of its last entry, whose time was ahead.
             .continueOtherTerm,
             // Needs a leader that appends between a jump of its clock and its next check of the quorum.
-            .countPause, .countOutage,
+            .countPause,
+            // Not safety rules: no lease ends before its time, and a stale read may have any age.
+            .countOutage, .answerBeforeCatchUp,
             // Not a safety rule: it limits work.
             .timerWithoutBrake,
         ]
@@ -85,7 +87,7 @@
             .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
             .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
             .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
-            .countOutage: "SwitchTests",
+            .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests",
         ]
 
         package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }

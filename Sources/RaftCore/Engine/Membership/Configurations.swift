@@ -12,6 +12,8 @@ package struct Configurations: Hashable, Sendable {
     private(set) var isVoter = false
     /// The last committed configuration that has this node as a member.
     private(set) var lastNamed = LogID.zero
+    /// The index of the first committed configuration known to have this node as a member; nil if there is none.
+    private(set) var firstNamed: LogIndex?
     /// The committed configuration that leaves this node out, as a peer has reported it; nil if none has (rule M6).
     private(set) var removedBy: LogID?
 
@@ -62,7 +64,9 @@ package struct Configurations: Hashable, Sendable {
     mutating func commit(upTo index: LogIndex, for own: Member) {
         while all.count > 1, all[1].id.index <= index {
             all.removeFirst()
-            if committed.membership.slot(of: own) != nil { lastNamed = committed.id }
+            guard committed.membership.slot(of: own) != nil else { continue }
+            lastNamed = committed.id
+            firstNamed = firstNamed ?? committed.id.index
         }
     }
 
@@ -72,7 +76,9 @@ package struct Configurations: Hashable, Sendable {
         if committed.membership.slot(of: own) != nil { lastNamed = committed.id }
         all = [snapshot.configuration]
         takeEffect(for: own)
-        if ownSlot != nil { removedBy = nil }
+        guard ownSlot != nil else { return }
+        removedBy = nil
+        firstNamed = firstNamed ?? committed.id.index
     }
 
     mutating func recordRemoval(by configuration: LogID) { removedBy = configuration }

@@ -1,0 +1,41 @@
+import RaftMembership
+
+// Whether a node knows enough to answer reads of any age (rule R8). That follows from its log and from the commit index
+// in its hard state, so it needs no record of its own.
+extension RaftEngine {
+    /// Whether the state machine was given all that was committed when this incarnation became a member, and all that
+    /// storage had recorded as committed before this start. Once true, it stays true.
+    var hasCaughtUp: Bool {
+        guard let joined = configurations.firstNamed else { return false }
+        return applySubmitted >= max(joined, commitAtStart)
+    }
+
+    /// Whether this node has caught up, but would not know that after a restart.
+    var isCatchUpUnrecorded: Bool { hasCaughtUp && hard.commitHint < configurations.firstNamed ?? .zero }
+
+    /// Whether a restart would find a lower commit index, and the disk has room to record the present one.
+    var canRecordCommit: Bool { hard.commitHint < commitIndex && !room.isFull }
+
+    mutating func recordCommit() { if canRecordCommit { persist() } }
+}
+
+/// The decision when a quiet node writes its commit index (rule R8).
+///
+/// Each write carries the commit index of its time, which is before the entries in it. Without one more write, a node
+/// that restarts alone would lack the last commands, however old they are.
+struct CommitRecordSchedule {
+    /// The time between two checks, in nanoseconds.
+    private static let interval: UInt64 = 500_000_000
+
+    private var nextCheck = Instant.origin
+    /// The recorded commit index at the last check.
+    private var recorded: LogIndex?
+
+    /// Returns whether the recorded commit index is behind, and has not changed since the last check.
+    mutating func isDue(_ engine: inout RaftEngine, at now: Instant) -> Bool {
+        guard now >= nextCheck else { return false }
+        nextCheck = now + Self.interval
+        defer { recorded = engine.hard.commitHint }
+        return recorded == engine.hard.commitHint && engine.canRecordCommit
+    }
+}
