@@ -67,6 +67,12 @@ struct DataDirectoryTests {
         #expect(MemoryLimits.lowestLimit(ofCgroups: ["3:cpu:/c", cgroup], under: root) == 500)
     }
 
+    @Test("A lack of descriptors or memory is not blamed on the file that is read (D3)")
+    func lackOfResources() {
+        let codes = [EMFILE, ENFILE, ENOMEM, EIO].map { Descriptor.notOpened("snapshot", O_RDONLY, because: $0).code }
+        #expect(codes == [.refused, .refused, .refused, .io])
+    }
+
     @Test("A store into the counter of crashes that the file system cannot take does not end the process (C12, D4)")
     func refusedStore() throws {
         let storage = try place.open()

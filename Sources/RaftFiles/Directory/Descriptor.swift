@@ -9,14 +9,15 @@ package struct Descriptor: ~Copyable {
 
     /// Opens a plain file, or a directory if `flags` has `O_DIRECTORY`. Refuses everything else: where other users may
     /// write, a symbolic link could lead to any file, and a pipe could block for ever.
-    /// - Throws: `StorageError` code `io`, or `full` if there is no room to create the file.
+    /// - Throws: `StorageError` code `io`, `full` if there is no room to create the file, or `refused` if the process
+    ///   lacks the descriptors or the memory to read it.
     package init(opening path: String, _ flags: Int32, mode: mode_t = 0o600) throws(StorageError) {
         let isDirectory = flags & O_DIRECTORY != 0
         let number = open(path, flags | O_CLOEXEC | O_NONBLOCK | (isDirectory ? 0 : O_NOFOLLOW), mode)
         guard number >= 0 else {
             let code = errno
             if !isDirectory { try Self.checkPlain(path) }
-            throw StorageError(system: code, "open", path)
+            throw Self.notOpened(path, flags, because: code)
         }
         var status = stat()
         guard isDirectory || fstat(number, &status) == 0 && Self.isPlain(status) else {
@@ -28,6 +29,14 @@ package struct Descriptor: ~Copyable {
     }
 
     deinit { close(number) }
+
+    /// Returns the error for a file that was not opened. A lack of resources says nothing about the file, but a start
+    /// takes a snapshot with an error of code `io` for damaged (rule D3).
+    static func notOpened(_ path: String, _ flags: Int32, because code: Int32) -> StorageError {
+        var error = StorageError(system: code, "open", path)
+        if flags == O_RDONLY, [EMFILE, ENFILE, ENOMEM].contains(code) { error.code = .refused }
+        return error
+    }
 
     /// Replaces the file at `path`. After a crash, either the old or the new file is there, complete.
     /// - Parameter write: Fills the new file, which has a temporary name until it is synced.
