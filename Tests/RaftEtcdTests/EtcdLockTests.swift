@@ -84,7 +84,7 @@
             }
         }
 
-        @Test("A candidate finds its key after an unknown outcome, and deletes it when it leaves")
+        @Test("A candidate finds its key after an unknown outcome, and leaves it alone because another call may own it")
         func unknownOutcome() throws {
             try EmbeddedGateway.run { gateway, client in
                 try client.call("Lock/Lock", candidate(0))
@@ -94,8 +94,29 @@
                 #expect(waiter.failure == nil && gateway.cluster.machine.count == 2)
                 gateway.cluster.failure = nil
                 gateway.advance(by: .seconds(1))
+                #expect(!waiter.hasEnded)
                 waiter.cancel()
-                #expect(gateway.cluster.machine.count == 1)
+                #expect(gateway.cluster.machine.count == 2)
+            }
+        }
+
+        @Test(
+            "A call that leaves does not delete a key that another call has created or used",
+            arguments: ["Lock/Lock", "Election/Campaign"], [0, 1])
+        func sharedKey(method: String, leaving: Int) throws {
+            try EmbeddedGateway.run { gateway, client in
+                for lease: Int64 in [1, 2] { try client.grant(lease) }
+                try client.call(method, candidate(1))
+                var calls: [ClientStream] = []
+                for _ in 0..<2 {
+                    calls.append(try client.open(method, candidate(2, "value")))
+                    gateway.settle()
+                }
+                calls.remove(at: leaving).cancel()
+                #expect(gateway.cluster.machine.count == 2)
+                try client.call("Lock/Unlock", PBUnlock.with { $0.key = data("name/1") })
+                #expect(try calls[0].replies(as: PBHeaderReply.self).count == 1)
+                #expect(gateway.cluster.machine.items.map(\.keyText) == ["name/2"])
             }
         }
 

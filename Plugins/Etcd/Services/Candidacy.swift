@@ -7,6 +7,9 @@
     /// A call of Lock or Campaign. It creates a key, and waits until that is the oldest one of its name.
     ///
     /// The keys are those of etcd's Go library, so its clients can compete with these calls.
+    ///
+    /// Calls with the same name and lease share a key, such as a call that hangs on one member and its retry on
+    /// another. Each of them writes the key. So the store can tell whether a call that leaves was the only one.
     final class Candidacy: CallHandler, WatchReceiver {
         private var request: PBCandidate
         private let call: Call
@@ -14,6 +17,8 @@
         private let group: WatchGroup
         /// The key in the queue, until the client has been told that it is the first.
         private var own: KeyValueItem?
+        /// Whether this call has certainly created the key.
+        private var hasCreatedKey = false
 
         init(_ request: PBCandidate, for call: Call, in server: EtcdServer) {
             (self.request, self.call, self.server) = (request, call, server)
@@ -36,14 +41,15 @@
             request.value = Data()
             let isNew = KeyValueComparison(.key(put.key), .equal, to: .createRevision(0))
             let get = KeyValueOperation.get(key: put.key)
-            // A candidate that campaigns again keeps its place, and may have a new value.
-            let isSame = KeyValueComparison(.key(put.key), .equal, to: .value(put.value))
-            let update =
-                call.method == .lock ? [] : [KeyValueOperation.transaction(.init(if: [isSame], else: [.put(put)]))]
-            propose(.transaction(.init(if: [isNew], then: [.put(put), get], else: update + [get]))) { [self] output in
+            // A key that exists keeps its place, and may get a new value from a campaign.
+            var again = put
+            again.keepsValue = call.method == .lock
+            let join = KeyValueTransaction(if: [isNew], then: [.put(put), get], else: [.put(again), get])
+            propose(.transaction(join)) { [self] output in
                 guard case .transaction(let result) = output, case .range(let range)? = result.results.last else {
                     return
                 }
+                hasCreatedKey = result.succeeded
                 own = range.items.first
                 own?.value = []
                 if call.hasEnded { leave() } else { check(linearizable: true) }
@@ -91,16 +97,19 @@
             call.finish(with: reply)
         }
 
-        /// Deletes the key of a call that has ended in vain. If that fails, the key ends with its lease.
+        /// Deletes the key of a call that has ended in vain, if it has created it and no other call has used it since.
+        ///
+        /// Any other key may be that of a lock which the client holds. It ends by Unlock, or with its lease.
         private func leave() {
-            guard let own = own.take() else { return }
-            let isSame = KeyValueComparison(.key(own.key), .equal, to: .createRevision(own.createRevision))
-            server.batches.propose(.transaction(.init(if: [isSame], then: [.delete(key: own.key)])), for: nil) { _ in }
+            guard let own = own.take(), hasCreatedKey else { return }
+            let isUnused = KeyValueComparison(.key(own.key), .equal, to: .modRevision(own.createRevision))
+            let delete = KeyValueTransaction(if: [isUnused], then: [.delete(key: own.key)])
+            server.batches.propose(.transaction(delete), for: nil) { _ in }
         }
 
         /// Proposes a command that may be applied twice, and repeats it once if its outcome is unknown.
         ///
-        /// So the call learns of a key that it has made. Deleting it unseen could end a lock that the client holds.
+        /// So the call survives a change of leader. A key that the repeat finds counts as that of another call.
         private func propose(
             _ command: KeyValueCommand, isRepeat: Bool = false, then: @escaping (KeyValueOutput) throws -> Void
         ) {
