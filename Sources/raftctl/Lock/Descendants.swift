@@ -2,10 +2,16 @@ import Glibc
 
 /// The processes that this process has started, directly or not. It must adopt orphans, or they would escape.
 enum Descendants {
+    /// The present children of this process.
+    static var children: Set<pid_t> { Set(childrenByParent()[getpid()] ?? []) }
+
     /// Sends a signal to all descendants. One that begins meanwhile may be missed.
-    static func signal(_ number: CInt) {
+    /// - Parameter spared: The children that are left alone, with their descendants.
+    /// - Returns: Whether it has found a process.
+    @discardableResult
+    static func signal(_ number: CInt, sparing spared: Set<pid_t> = []) -> Bool {
         let children = childrenByParent()
-        var left = children[getpid()] ?? []
+        var left = (children[getpid()] ?? []).filter { !spared.contains($0) }
         // The list is not of one moment, so it could have a cycle.
         var seen: Set<pid_t> = [getpid()]
         while let process = left.popLast() {
@@ -13,6 +19,7 @@ enum Descendants {
             kill(process, number)
             left += children[process] ?? []
         }
+        return seen.count > 1
     }
 
     /// Collects the children that have ended, and passes each with its exit code to `ended`.

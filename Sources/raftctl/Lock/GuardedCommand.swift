@@ -30,6 +30,8 @@ final class GuardedCommand: Sendable {
         else { throw Self.failure(errno) }
         defer { close(sockets[1]) }
         signal(SIGCHLD, SIG_DFL)
+        // A shell that runs `exec raftctl` leaves its own children to this process.
+        let inherited = Descendants.children
         let process = try Self.spawn(
             [LockGuard.name, "\(sockets[1])", "\(getpgrp())", "\(Self.nanoseconds(grace))"] + command)
         let socket = sockets[0]
@@ -38,7 +40,9 @@ final class GuardedCommand: Sendable {
             let thread = WorkerThread(name: "raft-lock")
             defer { thread.stop() }
             return await withCheckedContinuation { continuation in
-                thread.schedule { continuation.resume(returning: Self.wait(for: process, on: socket)) }
+                thread.schedule {
+                    continuation.resume(returning: Self.wait(for: process, on: socket, sparing: inherited))
+                }
             }
         }
         Self.passSignals(to: socket)
@@ -66,13 +70,14 @@ final class GuardedCommand: Sendable {
     /// Waits for the end, also in a cancelled task.
     var end: End { get async { await ending.value } }
 
-    private static func wait(for process: pid_t, on socket: CInt) -> End {
+    private static func wait(for process: pid_t, on socket: CInt, sparing inherited: Set<pid_t>) -> End {
         let wasOverdue = LockGuard.Message.receive(from: socket) != nil
         var status: CInt = 0
         waitpid(process, &status, 0)
         // If the guard was killed, the processes of the command are children of this one now.
-        while status & 0x7F != 0, Descendants.collect() {
-            Descendants.signal(SIGKILL)
+        while status & 0x7F != 0 {
+            let hasFound = Descendants.signal(SIGKILL, sparing: inherited)
+            guard Descendants.collect(), hasFound || inherited.isEmpty else { break }
             usleep(5000)
         }
         return End(exitCode: Descendants.exitCode(of: status), wasOverdue: wasOverdue)
