@@ -199,7 +199,7 @@ public struct KeyValueMachine: Sendable {
     private mutating func grant(_ wanted: LeaseID?, timeToLive: Duration) throws(KeyValueError) -> KeyValueOutput {
         let timeToLive = try KeyValueLimits.granted(timeToLive)
         try state.checkRoom(retention.limits.sizeBytes)
-        let id = LeaseID(stored: wanted?.rawValue ?? 0) ?? state.leases.chooseID()
+        let id = LeaseID(stored: wanted?.rawValue ?? 0) ?? state.leases.chooseID(at: now)
         guard state.leases[id] == nil else {
             throw KeyValueError(.leaseExists, "lease \(id) exists already; choose another number, or none")
         }
@@ -227,7 +227,7 @@ public struct KeyValueMachine: Sendable {
         restartedAt = clock
         state.keys.jump(to: max(revision + Self.restoreStep, min(lowest, KeySpace.highestRevision)))
         // The lost history may have chosen numbers for leases whose holders still renew them.
-        state.leases.chosen = max(state.leases.chosen &+ Self.restoreStep, revision)
+        state.leases.chosen &+= revision &+ wallClock.clampedNanoseconds
         retention = Retention(limits: retention.limits)
         renewsLeases = state.leases.count > 0
     }

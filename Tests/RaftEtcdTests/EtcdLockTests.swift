@@ -30,6 +30,19 @@
             }
         }
 
+        @Test("Two clusters give different numbers to the leases of grants and of locks")
+        func leaseNumbers() throws {
+            var numbers: Set<LeaseID> = []
+            for _ in 1...2 {
+                try EmbeddedGateway.run { gateway, client in
+                    try client.grant(0)
+                    try client.call("Lock/Lock", candidate(0))
+                    numbers.formUnion(gateway.cluster.machine.leases.map(\.id))
+                }
+            }
+            #expect(numbers.count == 4)
+        }
+
         @Test("A lock passes on in order, and skips waiters that have left or lost their lease")
         func lock() throws {
             try EmbeddedGateway.run { gateway, client in

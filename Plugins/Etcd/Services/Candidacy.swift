@@ -28,7 +28,7 @@
         func start() throws {
             call.handler = self
             guard request.lease == 0 else { return try enter(with: LeaseID(rawValue: request.lease)) }
-            propose(.grant(nil, timeToLive: .seconds(60))) { [self] output in
+            propose(.grant(.random(), timeToLive: .seconds(60))) { [self] output in
                 if case .granted(let lease, _) = output, !call.hasEnded { try enter(with: lease.id) }
             }
         }
@@ -110,15 +110,17 @@
         /// Proposes a command that may be applied twice, and repeats it once if its outcome is unknown.
         ///
         /// So the call survives a change of leader. A key that the repeat finds counts as that of another call.
+        /// - Parameter command: Made anew for the repeat, so that a grant has another number.
         private func propose(
-            _ command: KeyValueCommand, isRepeat: Bool = false, then: @escaping (KeyValueOutput) throws -> Void
+            _ command: @autoclosure @escaping () -> KeyValueCommand, isRepeat: Bool = false,
+            then: @escaping (KeyValueOutput) throws -> Void
         ) {
-            server.batches.propose(command, for: call) { [self] result in
+            server.batches.propose(command(), for: call) { [self] result in
                 switch result {
                 case .success(let output): do { try then(output) } catch { call.fail(error) }
                 case .failure(let error) where error == .timedOut && !isRepeat:
                     server.loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) { [self] in
-                        if !call.hasEnded { propose(command, isRepeat: true, then: then) }
+                        if !call.hasEnded { propose(command(), isRepeat: true, then: then) }
                     }
                 // The first attempt may have had its effect, unless the lease is gone.
                 case .failure(let error): call.fail(isRepeat && error.code != .notFound ? EtcdError.timedOut : error)

@@ -8,7 +8,7 @@
         func grant(_ grant: PBGrant, for call: Call) {
             // The log keeps nanoseconds in 64 bits. One second above the limit fits, and is refused as any larger time.
             let seconds = min(max(0, grant.ttl), KeyValueLimits.timeToLive.upperBound.components.seconds + 1)
-            change(.grant(LeaseID(number: grant.id), timeToLive: .seconds(seconds)), for: call)
+            change(.grant(LeaseID(number: grant.id) ?? .random(), timeToLive: .seconds(seconds)), for: call)
         }
 
         func describeLease(_ request: PBLease, for call: Call) {

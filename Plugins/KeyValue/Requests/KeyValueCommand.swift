@@ -11,7 +11,8 @@ public enum KeyValueCommand: Hashable, Sendable {
 
     /// Creates a lease. The output is ``KeyValueOutput/granted(_:revision:)``.
     ///
-    /// Without a number, or with 0, the store chooses a positive one that it has never chosen before.
+    /// Pass ``LeaseID/random()``. Without a number, or with 0, the store derives a positive one from the log's time
+    /// in nanoseconds. That differs between clusters too, but with less certainty.
     case grant(LeaseID?, timeToLive: Duration)
     /// Ends a lease, and deletes its keys.
     case revoke(LeaseID)

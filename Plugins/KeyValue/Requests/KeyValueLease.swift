@@ -13,6 +13,11 @@ public struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable, Codable
         rawValue = number
     }
 
+    /// Returns a random positive number for a new lease.
+    ///
+    /// A holder may outlive its cluster. With such a number it cannot renew or revoke a lease of the next one.
+    public static func random() -> LeaseID { LeaseID(rawValue: Int64.random(in: 1...Int64.max)) }
+
     public var description: String { String(rawValue, radix: 16) }
 
     public static func < (lhs: LeaseID, rhs: LeaseID) -> Bool { lhs.rawValue < rhs.rawValue }

@@ -15,7 +15,7 @@ struct LeaseTable: Sendable {
     private var attachments = RowTree()
     /// The earliest deadline and its lease. It is kept here because the node asks for it after every batch of commands.
     private(set) var earliest: (deadline: Int64, id: LeaseID)?
-    /// The number of lease numbers that the store has chosen.
+    /// The state of the generator from which the store chooses numbers.
     var chosen: Int64 = 0
 
     var count: Int { leases.count }
@@ -27,8 +27,11 @@ struct LeaseTable: Sendable {
         KeySpan.from(id.map { $0.rawValue.sortable + [0] } ?? []).withBounds { leases.scan($0) { body(Lease($0)) } }
     }
 
-    /// Returns a positive number that no lease has, and that was never returned before.
-    mutating func chooseID() -> LeaseID {
+    /// Returns a positive number that no lease has.
+    /// - Parameter now: The log's time in nanoseconds. It is the only input that differs between two clusters which
+    ///   get the same commands.
+    mutating func chooseID(at now: Int64) -> LeaseID {
+        chosen &+= now
         while true {
             chosen &+= 1
             // An odd factor permutes the numbers. It keeps them away from the small ones that clients choose.

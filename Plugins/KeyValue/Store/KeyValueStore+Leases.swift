@@ -6,7 +6,7 @@ extension KeyValueStore {
     /// It ends no sooner than `timeToLive` after this call began, apart from the drift of clocks.
     /// - Parameter timeToLive: The time that the grant and each renewal give; at least 2 seconds.
     public func grantLease(timeToLive: Duration) async throws -> LeaseID {
-        let output = try await propose(.grant(nil, timeToLive: timeToLive))
+        let output = try await propose(.grant(.random(), timeToLive: timeToLive))
         guard case .granted(let lease, _) = output else { throw RaftError.unexpectedReply }
         return lease.id
     }

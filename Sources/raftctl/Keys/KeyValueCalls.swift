@@ -41,7 +41,7 @@ struct KeyValueCalls {
 
     /// Creates a lease. If the outcome is unknown, an unused lease may stay until its time is over.
     func grant(_ timeToLive: Duration) async throws(Failure) -> KeyValueLease {
-        guard case .granted(let lease, _) = try await apply(.grant(nil, timeToLive: timeToLive)).output else {
+        guard case .granted(let lease, _) = try await apply(.grant(.random(), timeToLive: timeToLive)).output else {
             throw .unexpectedAnswer
         }
         return lease

@@ -49,6 +49,18 @@ struct LeaseTableTests {
         #expect(third > 0 && third != first && third != second)
     }
 
+    @Test("The store chooses other numbers in a cluster whose time differs, and after each restore of one backup")
+    mutating func numbersOfOtherClusters() throws {
+        var numbers: Set<LeaseID> = []
+        for (time, restoredAt) in [(1000, 0), (2000, 0), (1000, 1), (1000, 2)] {
+            var other = self
+            other.store.now = .nanoseconds(time)
+            if restoredAt > 0 { other.store.machine.beginNewCluster(at: .seconds(restoredAt)) }
+            for _ in 1...2 { numbers.insert(try other.grant().id) }
+        }
+        #expect(numbers.count == 8)
+    }
+
     @Test("Many leases that end together take a few ticks, and none does all the work")
     mutating func many() throws {
         for number in 0..<1100 { try store.put(number, lease: try grant().id) }

@@ -47,6 +47,13 @@ struct KeyValueStoreTests {
         for key in ["a", "b", "c", "d", "e"] { try await store.put("big/" + key, value) }
     }
 
+    @Test("The holder of a lease from a former cluster cannot renew one of the next")
+    func leaseOfFormerCluster() async throws {
+        let former = try await KeyValueStore(TestCluster(KeyValueMachine())).grantLease(timeToLive: .seconds(30))
+        _ = try await store.grantLease(timeToLive: .seconds(30))
+        #expect(await refusal { try await store.keepAlive(former) }?.code == .leaseNotFound)
+    }
+
     @Test("Text, bytes and Data are the same keys and values")
     func bytes() async throws {
         #expect(try await store.put("é", Data([1, 2])) == 2)
