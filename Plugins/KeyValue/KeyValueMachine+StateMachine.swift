@@ -66,9 +66,9 @@ extension KeyValueMachine: StateMachine {
 
     /// Begins a new history after a restore or a recovery.
     ///
-    /// The revision rises by 1,000,000,000, and at least to the wall clock in microseconds, so that two restores of one
-    /// backup differ. The history is compacted there. So clients drop their caches, and tokens of locks do not repeat.
-    /// Leases get their whole time to live at the next entry.
+    /// The revision rises by 1,000,000,000, and at least to a clock that counts 100,000 in a second from 2026 on, so
+    /// that two restores of one backup differ. It stays below 10^14. The history is compacted there. So clients drop
+    /// their caches, and tokens of locks do not repeat. Leases get their whole time to live at the next entry.
     public mutating func beginNewCluster(at wallClock: Duration) {
         restoration = KeyValueRestoration()
         gateways = []

@@ -11,13 +11,17 @@ public struct KeyValueMachine: Sendable {
     public internal(set) var gateways: [GatewayAddresses] = []
     /// Whether all leases get their whole time to live at the next entry.
     var renewsLeases = false
-    /// The wall clock at the last restore or recovery, in microseconds; 0 if there was none.
+    /// The wall clock at the last restore or recovery, as a revision; 0 if there was none.
     var restartedAt: Int64 = 0
     /// The log's time of the entry that is applied, in nanoseconds.
     var now: Int64 = 0
 
     /// The amount by which a restore raises the revision, at least.
     static var restoreStep: Revision { 1_000_000_000 }
+    /// The highest revision to which a clock leads; a right one reaches it in 2057.
+    ///
+    /// Some clients, such as those in Lua, keep only 14 digits. This leaves them room also after a wrong clock.
+    private static var highestClockRevision: Revision { 98_000_000_000_000 }
     /// The number of leases and their keys after which a tick stops to end leases. That takes a few milliseconds.
     private static var expiriesPerTick: Int { 2000 }
 
@@ -219,17 +223,24 @@ public struct KeyValueMachine: Sendable {
 
     /// Makes this state the start of a new history, at least at the revision `lowest`.
     mutating func restart(at wallClock: Duration = .zero, atLeast lowest: Revision = 0) {
-        let clock = max(0, wallClock.clampedNanoseconds / 1000)
+        let clock = Self.clockRevision(at: wallClock)
         // Soon after a restore, the step leads beyond the clock, and alone would give two restores of one backup the
         // same revision. So the time since then counts too; only by half, so that the clock catches up.
         let elapsed = restartedAt > 0 ? max(0, clock - restartedAt) : 0
-        let lowest = max(lowest, clock, revision + Self.restoreStep + elapsed / 2)
+        let byClock = min(max(clock, revision + Self.restoreStep + elapsed / 2), Self.highestClockRevision)
+        let lowest = max(lowest, byClock)
         restartedAt = clock
         state.keys.jump(to: max(revision + Self.restoreStep, min(lowest, KeySpace.highestRevision)))
         // The lost history may have chosen numbers for leases whose holders still renew them.
         state.leases.chosen &+= revision &+ wallClock.clampedNanoseconds
         retention = Retention(limits: retention.limits)
         renewsLeases = state.leases.count > 0
+    }
+
+    /// Returns the revision of a time since 1970. It counts 100,000 in a second, from the start of 2026 on.
+    private static func clockRevision(at wallClock: Duration) -> Revision {
+        let start = Duration.seconds(1_767_225_600)
+        return min((max(wallClock, start) - start).clampedNanoseconds / 10_000, highestClockRevision)
     }
 
     private mutating func replaceState(with restored: StoreState, at wallClock: Duration, atLeast lowest: Revision) {

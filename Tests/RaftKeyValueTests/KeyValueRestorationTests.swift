@@ -9,8 +9,8 @@ import Testing
 @Suite("A restore of the key-value state machine")
 struct KeyValueRestorationTests {
     private static let step: Revision = 1_000_000_000
-    /// A time of day, which is 1.8e15 in microseconds.
-    private static let noon = Duration.seconds(1_800_000_000)
+    /// A time of day, 30,000,000 seconds after the start of 2026.
+    private static let noon = Duration.seconds(1_797_225_600)
 
     private var machine = KeyValueMachine()
 
@@ -112,7 +112,7 @@ struct KeyValueRestorationTests {
         #expect(slowClock.revision == 2 + Self.step)
         machine.beginNewCluster(at: Self.noon)
         machine = try copied(machine)
-        #expect(machine.revision == 1_800_000_000_000_000 && machine.compactedRevision == machine.revision)
+        #expect(machine.revision == 3_000_000_000_000 && machine.compactedRevision == machine.revision)
         machine.advance(to: EntryPosition(index: 7, time: .seconds(29)))
         #expect(machine.lease(1)?.deadline == .seconds(59) && machine.count == 1)
     }
@@ -125,13 +125,25 @@ struct KeyValueRestorationTests {
             try apply(.endRestore(7, chunks: 0, keys: 0, wallClock: Self.noon))
         }
         var highest = machine.revision + Self.step
-        for seconds in [1, 2, 600, 1999, 2000, 2001, 86_400] {
+        for seconds in [1, 2, 600, 19_999, 20_000, 20_001, 86_400] {
             var restored = try copied(machine)
             restored.beginNewCluster(at: Self.noon + .seconds(seconds))
-            #expect(restored.revision >= highest + 500_000)
+            #expect(restored.revision >= highest + 50_000)
             highest = restored.revision
         }
-        #expect(highest == 1_800_086_400_000_000)
+        #expect(highest == 3_008_640_000_000)
+    }
+
+    @Test(
+        "Revisions grow and keep 14 digits through many restores, also with wrong clocks (Q1)",
+        arguments: [[2026], [2056], [1900, 1970], [2100, 2026, 9999]])
+    mutating func digits(years: [Int]) {
+        for round in 0..<1000 {
+            let before = machine.revision
+            machine.beginNewCluster(at: .seconds((years[round % years.count] - 1970) * 31_557_600 + round))
+            #expect(machine.revision >= before + Self.step)
+        }
+        #expect(machine.revision < 100_000_000_000_000)
     }
 
     @Test("A restore that gets no chunk for ten minutes is dropped, also after a snapshot (K4)")

@@ -15,7 +15,7 @@ import RaftCore
 /// | flags | 1 byte: 1 running restore, 2 completed restore, 4 renew leases, 8 sweep due, 16 restarted, 32 gateways |
 /// | limits | size, age of the history, size of the history |
 /// | sweep | its time, if one is due |
-/// | restart | the wall clock of the last restore or recovery in microseconds, if there was one |
+/// | restart | the wall clock of the last restore or recovery as a revision, if there was one |
 /// | periods | their number; for each its first revision and its end |
 /// | state | see below |
 /// | running restore | its number, the next chunk (4 bytes), its deadline, and a state |
@@ -143,7 +143,7 @@ struct KeyValueSnapshot: SnapshotView {
         let sweepAt: Int64? = flags.contains(.sweep) ? try source.read() : nil
         if flags.contains(.restarted) {
             machine.restartedAt = try source.read()
-            try require(machine.restartedAt > 0, "a restore before 1970")
+            try require(machine.restartedAt > 0, "a restore before 2026")
         }
         let count: Int = try source.read()
         try require(
