@@ -25,6 +25,31 @@ struct ClientRoutingTests {
         return try await FakeNode.start(relayed: .ok([2])) { _, _ in .error(.notLeader, leader: hint) }
     }
 
+    @Test("A client stays with the cluster that has greeted it first, also while that is down")
+    func firstCluster() async throws {
+        let own = try await FakeNode.start(cluster: "orders") { _, before in before == 1 ? .goodbye : .ok([1]) }
+        let other = try await FakeNode.start(cluster: "staging") { _, _ in .ok([2]) }
+        let client = RaftClient(endpoints: [own.address, other.address], options: Self.options)
+        for _ in 1...2 { #expect(try await client.query([1]) == [1]) }
+        #expect(other.requests.isEmpty)
+        await client.close()
+    }
+
+    @Test("A client with the name of a cluster skips other clusters, and fails if it finds only those")
+    func namedCluster() async throws {
+        let own = try await FakeNode.start(cluster: "orders") { _, _ in .ok([1]) }
+        let other = try await FakeNode.start(cluster: "staging") { _, _ in .ok([2]) }
+        var options = Self.options
+        options.clusterName = "orders"
+        let client = RaftClient(endpoints: [other.address, own.address], options: options)
+        #expect(try await client.propose([1]) == [1])
+        let misled = RaftClient(endpoints: [other.address], options: options)
+        let error = await #expect(throws: RaftError.self) { try await misled.propose([1]) }
+        #expect(error?.code == .wrongCluster && error?.outcome == .rejected && other.requests.isEmpty)
+        await client.close()
+        await misled.close()
+    }
+
     enum Obstacle: CaseIterable, Sendable { case noAddress, closed, hanging, otherCluster, sameNode }
 
     @Test("If the leader cannot be reached, a member relays the calls (W11)", arguments: Obstacle.allCases)

@@ -446,8 +446,10 @@ public struct LockHolder: Sendable {
 extension RaftError {
     /// Whether a repeated call would fail in the same way.
     var isFinal: Bool {
-        [.refused, .tooLarge, .configuration, .notSupported, .removed, .stopped, .failed, .closed, .wrongMachine]
-            .contains(code)
+        [
+            .refused, .tooLarge, .configuration, .notSupported, .removed, .stopped, .failed, .closed, .wrongMachine,
+            .wrongCluster,
+        ].contains(code)
     }
 }
 

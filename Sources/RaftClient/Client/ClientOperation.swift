@@ -25,6 +25,8 @@ final class ClientOperation {
         var hint: (addresses: [RaftAddress], namedBy: ServerHello)?
         /// The routes through the nodes that have named a leader.
         var relays: [ClientRoute] = []
+        /// The number of routes that have led to another cluster.
+        var foreign = 0
     }
 
     /// The longest wait for a connection before the next route is tried beside it.
@@ -53,6 +55,8 @@ final class ClientOperation {
     private var noLeader: RaftError?
     /// The last error on a relayed route. It says more than the hints of the next round.
     private var relayError: RaftError?
+    /// The last error for an endpoint of another cluster.
+    private var wrongCluster: RaftError?
     /// Whether an earlier attempt without an answer may have been applied.
     private var isUnknown = false
     /// The number of nodes that received the request and lost the connection before they answered.
@@ -129,6 +133,15 @@ final class ClientOperation {
         if let member = round.hint?.namedBy, !router.endpoints.contains(route.address), !server.mayBePeer(of: member) {
             let message = "the leader's address \(route.address) reaches another cluster from this host"
             return retry(after: RaftError(.unreachable, message), at: route)
+        }
+        if let error = router.checkCluster(of: server, at: route.address) {
+            wrongCluster = error
+            round.foreign += 1
+            guard round.foreign < round.tried.count || nextRoute != nil else {
+                router.avoid(route)
+                return finish(.failure(error))
+            }
+            return retry(after: error, at: route)
         }
         if let expected = router.options.machine, server.machine != expected {
             // Its codec could take a command of the other state machine for one of its own.
@@ -239,7 +252,8 @@ final class ClientOperation {
     private func retry(after error: RaftError, at route: ClientRoute) {
         // A node that renews its certificate ends the connection, and accepts a new one.
         let mayReconnect = error.code == .connectionLost && lastError == nil
-        lastError = error
+        // The error of a node of the right cluster says more about the call.
+        if error.code != .wrongCluster || lastError == nil { lastError = error }
         router.avoid(route)
         // Only this node holds the snapshot, so the caller must begin a new backup.
         if case .backupChunk = request.kind, error.code != .timedOut, !mayReconnect {
@@ -284,7 +298,8 @@ final class ClientOperation {
             return giveUp(.timedOut, "no answer \(after)")
         }
         let error = noLeader ?? relayError ?? lastError
-        let why = error.map { ": \($0.message)" } ?? ""
+        var why = error.map { ": \($0.message)" } ?? ""
+        if let wrongCluster, wrongCluster != error { why += "; \(wrongCluster.message)" }
         let telling: [RaftError.Code] = [
             .notLeader, .overloaded, .diskFull, .halted, .notFormed, .unconfirmed, .tooStale,
         ]

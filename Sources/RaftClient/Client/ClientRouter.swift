@@ -1,5 +1,5 @@
 import NIOCore
-import RaftCore
+package import RaftCore
 import RaftSockets
 import RaftTLS
 
@@ -25,6 +25,8 @@ final class ClientRouter {
     let options: RaftClientOptions
     let eventLoop: any EventLoop
     let streams = OpenStreams()
+    /// The name of the only cluster that gets requests; nil until a node has greeted, unless the user has given it.
+    private(set) var clusterName: String?
     /// The certificates for connections over TCP, or why they cannot be used. Nil for clear text.
     private let certificates: Result<Certificates, RaftError>?
     private var links: [ClientRoute: Link] = [:]
@@ -47,6 +49,7 @@ final class ClientRouter {
         self.options = options
         self.certificates = certificates
         self.eventLoop = eventLoop
+        clusterName = options.clusterName
     }
 
     // MARK: Operations
@@ -99,6 +102,16 @@ final class ClientRouter {
         // This call finds out whether the leader can be reached by now. The others go on through the member.
         planSearch()
         return ClientRoute(address: leader.address)
+    }
+
+    /// Returns the error for a node of another cluster, or nil. The first node that it sees sets the name.
+    ///
+    /// It does not compare identities, because a client goes on after a restore, which makes a new one.
+    func checkCluster(of server: ServerHello, at address: RaftAddress) -> RaftError? {
+        let expected = clusterName ?? server.clusterName
+        clusterName = expected
+        guard server.clusterName != expected else { return nil }
+        return .wrongCluster(server.clusterName, at: address, expected: expected)
     }
 
     private func planSearch() {
@@ -191,5 +204,12 @@ final class ClientRouter {
             links[route] = nil
             connection.close()
         }
+    }
+}
+
+extension RaftError {
+    /// Creates the error for an address that leads to another cluster.
+    package static func wrongCluster(_ name: String, at address: RaftAddress, expected: String) -> RaftError {
+        RaftError(.wrongCluster, "\(address) belongs to cluster '\(name)', not '\(expected)': correct the endpoints")
     }
 }

@@ -16,7 +16,8 @@ import Synchronization
 /// await client.close()
 /// ```
 ///
-/// If the client cannot reach the leader, a member relays its calls (rule W11).
+/// If the client cannot reach the leader, a member relays its calls (rule W11). It stays with one cluster: see
+/// ``RaftClientOptions/clusterName``.
 ///
 /// A rejected proposal is tried again until the time-out, and so is a query. If the answer to a proposal is lost, its
 /// outcome is *unknown*, and it is not repeated (rule W1). In a session, which ``machine(_:)`` uses, a proposal is
@@ -136,6 +137,13 @@ public final class RaftClient: Sendable {
 
     /// Returns the status of one node: the first endpoint that answers.
     public func status() async throws(RaftError) -> RaftStatus { try await perform(.status) { $0.status } }
+
+    /// Returns the name of the cluster that this client stays with; nil if it knows none yet, or is closed.
+    package func clusterName() async -> String? {
+        await withCheckedContinuation { continuation in
+            if !withRouter({ continuation.resume(returning: $0.clusterName) }) { continuation.resume(returning: nil) }
+        }
+    }
 
     /// Returns the whole cluster as the first endpoint that answers sees it.
     package func clusterView() async throws(RaftError) -> ClusterView {

@@ -3,6 +3,11 @@ package import RaftTracing
 
 /// The settings of a `RaftClient`.
 public struct RaftClientOptions: Hashable, Sendable {
+    /// The name of the cluster, as in its setting `cluster`; nil for that of the first node that greets the client.
+    ///
+    /// The client sends nothing to a node with another name. If all endpoints have one, calls fail with
+    /// *wrongCluster*.
+    public var clusterName: String?
     /// The name of the state machine that the cluster must run, as in its setting `machine.module`; nil for any. If a
     /// node runs another one, calls to it fail with *wrongMachine*, and nothing is sent.
     public var machine: String?

@@ -139,6 +139,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let closed = Code(.closed)
         /// The cluster runs another state machine than the client's options name. Nothing was sent.
         public static let wrongMachine = Code(.wrongMachine)
+        /// The endpoints lead to a cluster with another name than the client's. Nothing was sent there.
+        public static let wrongCluster = Code(.wrongCluster)
 
         private enum Name: UInt8 {
             case notLeader = 1, overloaded, tooLarge, notFormed, unknown, refused, stopped, failed, formation,
@@ -147,6 +149,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
                 termChanged
             case amnesiac, sessionExpired, diskFull, halted
             case unreachable = 128, connectionLost, timedOut, cancelled, protocolBroken, closed, wrongMachine
+            case wrongCluster
         }
     }
 }

@@ -19,6 +19,23 @@ struct GlobalOptions: ParsableArguments {
     var endpoint: [String] = []
 
     @Option(
+        name: .customLong("cluster"),
+        help: ArgumentHelp(
+            "The name of the cluster. Nodes with another one get no requests. (default: RAFTCTL_CLUSTER, or the name "
+                + "of the first node that answers)",
+            valueName: "name"))
+    var givenCluster: String?
+
+    /// The name of the only cluster that may be asked; nil if it is not known yet.
+    var clusterName: String? {
+        let name = givenCluster ?? getenv("RAFTCTL_CLUSTER").map { String(cString: $0) } ?? ""
+        return name.isEmpty ? nil : name
+    }
+
+    /// Makes all further clients of a command stay with a cluster that has answered.
+    mutating func stay(with name: String?) { givenCluster = clusterName ?? name }
+
+    @Option(
         name: .long,
         help: ArgumentHelp(
             "The file with this client's certificate, for addresses over TCP, in PEM. (default: RAFTCTL_CERTIFICATE)",
@@ -135,6 +152,7 @@ struct GlobalOptions: ParsableArguments {
         if expectsSlowCalls { options.attemptTimeout = options.timeout }
         options.followsLeader = followsLeader && !noFollow
         options.connection.isOperator = isOperator
+        options.clusterName = clusterName
         options.machine = machine
         let (tracer, trace) = try CommandTrace.begin(spans)
         options.trace = trace

@@ -29,11 +29,13 @@ struct BootstrapCommand: AsyncParsableCommand {
     func run() async throws {
         let endpoints = try global.endpoints()
         let lowest = member.map(\.id).min() ?? 0
+        var global = self.global
         var target = endpoints
         var isLowest = false
         if !global.noFollow {
             let report = try await Survey(global).persistentReport(
                 on: endpoints, timeout: global.timeout.duration, findsLeader: false)
+            global.stay(with: report.clusterName)
             for row in report.rows {
                 guard case .success(let status) = row.result, status.member.id == lowest else { continue }
                 target = [row.address]

@@ -5,8 +5,9 @@ import RaftMembership
 /// Finds the membership that a change is based on if the caller did not name it: the present one.
 enum Expectation {
     /// Returns the position of the present membership in the log, or nil if the node does not report it.
+    /// - Parameter global: Gets the name of the cluster that has answered, so that the change goes there too.
     /// - Throws: `Failure` if no leader is found in time. Nothing was changed then.
-    static func present(_ global: GlobalOptions) async throws -> LogID? {
+    static func present(_ global: inout GlobalOptions) async throws -> LogID? {
         let endpoints = try global.endpoints()
         let asked = global.noFollow ? Array(endpoints.prefix(1)) : endpoints
         let timeout = global.givenTimeout?.duration ?? MemberChange.standardTimeout
@@ -16,6 +17,8 @@ enum Expectation {
             let left = max(deadline - clock.now, .milliseconds(1))
             let report = try await Survey(global).persistentReport(
                 on: asked, timeout: left, findsLeader: !global.noFollow)
+            if report.isOfOtherClusters { throw report.noAnswer(within: global.timeout) }
+            global.stay(with: report.clusterName)
             // With --no-follow, the named node is asked in any case. If it does not lead, its answer says so.
             // If the leader cannot be reached, a member relays the change. The leader refuses it if that member was
             // behind.
@@ -27,15 +30,15 @@ enum Expectation {
             guard clock.now + pause < deadline, (try? await clock.sleep(for: pause)) != nil else { break }
         }
         let list = asked.map { "\($0)" }.joined(separator: ", ")
-        let tls = try global.tls()
-        let why = await reasonForNoLeader(asked, tls) ?? "check the endpoints and the nodes"
+        let why = try await reasonForNoLeader(asked, global) ?? "check the endpoints and the nodes"
         throw Failure(.unreachable, "no leader was found within \(timeout) at \(list): \(why)")
     }
 
     /// Returns a node's error for a call that only a leader accepts, or nil if no node answers.
-    private static func reasonForNoLeader(_ addresses: [RaftAddress], _ tls: TLSFiles?) async -> String? {
+    private static func reasonForNoLeader(_ addresses: [RaftAddress], _ global: GlobalOptions) async throws -> String? {
         var options = RaftClientOptions()
-        options.tls = tls
+        options.clusterName = global.clusterName
+        options.tls = try global.tls()
         options.timeout = .seconds(1)
         options.retries = false
         let client = RaftClient(endpoints: addresses, options: options)

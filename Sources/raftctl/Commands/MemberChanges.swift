@@ -196,7 +196,8 @@ struct MemberChangeCommand: AsyncParsableCommand {
         let newMembers = voters.compactMap { voter in
             voter.address.map { MembershipChange.add(voter.id, addresses: [$0]) }
         }
-        let expected: LogID? = if let id = expectation.id { id } else { try await Expectation.present(global) }
+        var global = self.global
+        let expected: LogID? = if let id = expectation.id { id } else { try await Expectation.present(&global) }
         try await MemberChange.make(
             newMembers + [.setVoters(voters.map(\.id))], ifMembershipIs: expected, global)
     }

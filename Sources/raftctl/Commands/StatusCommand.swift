@@ -30,11 +30,13 @@ struct StatusCommand: AsyncParsableCommand {
     func run() async throws {
         let endpoints = try global.endpoints()
         let asked = global.noFollow ? Array(endpoints.prefix(1)) : endpoints
+        var global = self.global
         while true {
             let report = try await Survey(global, wantsViews: true).persistentReport(
                 on: asked, timeout: global.timeout.duration,
                 // With a single endpoint, the JSON object describes that node, even if another one leads.
                 findsLeader: !global.noFollow && global.output == .json && asked.count > 1)
+            global.stay(with: report.clusterName)
             try show(report)
             guard watch else { return }
             // Runs until the process is interrupted.

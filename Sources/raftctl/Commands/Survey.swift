@@ -8,17 +8,19 @@ struct Survey {
     private let tracer: RaftTracer
     private let trace: TraceContext?
     private let tls: TLSFiles?
+    private let clusterName: String?
     /// Whether each node is asked for its view of the whole cluster too.
     private let wantsViews: Bool
 
     /// - Throws: `Failure` if the command's trace cannot begin, or if the options name only a part of a certificate.
     init(_ global: GlobalOptions, wantsViews: Bool = false) throws(Failure) {
         self.wantsViews = wantsViews
+        clusterName = global.clusterName
         tls = try global.tls()
         (tracer, trace) = try CommandTrace.begin(global.spans)
     }
 
-    /// Asks each of `addresses` once.
+    /// Asks each of `addresses` once. A node with another cluster's name than the first one counts as failed.
     func report(on addresses: [RaftAddress], timeout: Duration) async -> StatusReport {
         await withTaskGroup(of: (Int, StatusReport.Row).self) { group in
             for (position, address) in addresses.enumerated() {
@@ -26,7 +28,9 @@ struct Survey {
             }
             var rows: [(Int, StatusReport.Row)] = []
             for await row in group { rows.append(row) }
-            return StatusReport(rows: rows.sorted { $0.0 < $1.0 }.map(\.1))
+            var report = StatusReport(rows: rows.sorted { $0.0 < $1.0 }.map(\.1))
+            report.refuseOtherClusters()
+            return report
         }
     }
 
@@ -46,6 +50,7 @@ struct Survey {
                 }
                 return report
             }
+            if report.isOfOtherClusters { return report }
             let pause = Duration.milliseconds(100)
             guard clock.now + pause < deadline, (try? await clock.sleep(for: pause)) != nil else { return report }
         }
@@ -70,6 +75,7 @@ struct Survey {
 
     private func ask(_ address: RaftAddress, _ timeout: Duration) async -> StatusReport.Row {
         var options = RaftClientOptions()
+        options.clusterName = clusterName
         options.tls = tls
         options.timeout = timeout
         options.followsLeader = false

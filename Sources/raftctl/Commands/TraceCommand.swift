@@ -93,6 +93,7 @@ struct TraceCommand: AsyncParsableCommand {
         _ body: (RaftClient) async throws(RaftError) -> Value
     ) async throws(Failure) -> Answers<Value> {
         var answers = Answers<Value>()
+        var global = self.global
         for address in try global.endpoints() {
             let client = try global.client(for: [address], followsLeader: false)
             let result: Result<Value, RaftError>
@@ -101,6 +102,7 @@ struct TraceCommand: AsyncParsableCommand {
             } catch {
                 result = .failure(error)
             }
+            global.stay(with: await client.clusterName())
             await client.close()
             switch result {
             case .success(let value): answers.values.append(value)

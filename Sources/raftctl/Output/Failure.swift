@@ -47,7 +47,7 @@ struct Failure: Error {
         case .notLeader, .notFormed, .unreachable, .timedOut, .connectionLost, .stopped, .unknown, .halted,
             .unconfirmed, .tooStale:
             status = .unreachable
-        case .refused, .formation, .configuration, .tooLarge, .changeRefused, .diskFull, .wrongMachine:
+        case .refused, .formation, .configuration, .tooLarge, .changeRefused, .diskFull, .wrongMachine, .wrongCluster:
             status = .refused
         default: status = .failed
         }

@@ -26,9 +26,31 @@ struct StatusReport {
     /// The leader with the latest term among the nodes that answered.
     var leader: RaftStatus? { answers.filter { $0.role == .leader }.max { $0.term < $1.term } }
 
+    /// The name of the cluster of the first node that answered.
+    var clusterName: String? { answers.first?.clusterName }
+
+    /// Whether every address has led to another cluster than the wanted one.
+    var isOfOtherClusters: Bool {
+        rows.allSatisfy { row in
+            guard case .failure(let error) = row.result else { return false }
+            return error.code == .wrongCluster
+        }
+    }
+
+    /// Replaces the answers of nodes that do not have ``clusterName`` with errors.
+    mutating func refuseOtherClusters() {
+        guard let expected = clusterName else { return }
+        rows = rows.map { row in
+            guard case .success(let status) = row.result, status.clusterName != expected else { return row }
+            let error = RaftError.wrongCluster(status.clusterName, at: row.address, expected: expected)
+            return Row(address: row.address, result: .failure(error))
+        }
+    }
+
     /// Returns the failure of a command that got no answer from any node.
     func noAnswer(within timeout: TimeArgument) -> Failure {
         let reasons = rows.compactMap(\.failure)
+        if isOfOtherClusters { return Failure(.refused, reasons.joined(separator: "; "), code: .wrongCluster) }
         return Failure(
             .unreachable,
             "no node answered within \(timeout): \(reasons.joined(separator: "; ")): check the endpoints and the nodes")
