@@ -72,6 +72,36 @@ struct ClientStreamTests {
         await client.close()
     }
 
+    @Test(
+        "A cursor is not used in a cluster that was formed again, also if a hello is older than its cluster",
+        arguments: [[1, 2], [nil, 1, 2], [1, nil, 2]] as [[UInt64?]], [0, 1] as [UInt8])
+    func newCluster(hellos: [UInt64?], cursor: UInt8) async throws {
+        let isReplaced = Atomic(false)
+        let identity = hellos.map { number in number.map { ClusterID(high: $0, low: 0) } }
+        let node = try await FakeNode.start(identity: identity) { request, _ in
+            switch request.kind {
+            case .openStream:
+                return isReplaced.load(ordering: .relaxed) ? Self.part(2, next: nil) : Self.part(1, next: cursor)
+            case .nextStreamPart:
+                isReplaced.store(true, ordering: .relaxed)
+                return .hangUp
+            default: return .silence
+            }
+        }
+        let client = client(node.address)
+        var answers: [UInt8] = []
+        var code: RaftError.Code?
+        var iterator = client.stream([0]).makeAsyncIterator()
+        do throws(RaftError) {
+            while let answer = try await iterator.next() { answers += answer }
+        } catch {
+            code = error.code
+        }
+        // The query of the reader is not a position in one cluster, so it goes on.
+        #expect(cursor == 0 ? answers == [1, 2] && code == nil : answers == [1] && code == .clusterReplaced)
+        await client.close()
+    }
+
     @Test("An idle stream stays on a healthy node, which is asked to move its cursor")
     func idle() async throws {
         let node = try await FakeNode.start { request, _ in

@@ -83,7 +83,11 @@ public struct KeyValueWatch: AsyncSequence, Sendable {
 
             private mutating func nextPart() async throws -> WatchUpdate? {
                 let answer: KeyValueAnswer?
-                do { answer = try await answers.next() } catch { throw error.refusalOrSelf }
+                do { answer = try await answers.next() } catch {
+                    // The history that the watch was in is gone, and the reader must do what it does after compaction.
+                    if error.code == .clusterReplaced { throw KeyValueError(.compacted, error.message) }
+                    throw error.refusalOrSelf
+                }
                 guard let answer else { return nil }
                 guard case .watch(let update) = answer else { throw RaftError.unexpectedReply }
                 return update

@@ -1,4 +1,5 @@
 import RaftCore
+import RaftMembership
 
 /// A stream of a client, which goes from node to node with its cursor. Use it only on the client's event loop.
 ///
@@ -25,6 +26,10 @@ final class ClientStream {
     private var phase = Phase.detached
     /// The query that continues after the last part that has arrived.
     private var cursor: [UInt8]
+    /// The query of the reader. Any other cursor is valid only in the cluster that has made it.
+    private let query: [UInt8]
+    /// The identity of the cluster that has served the stream last.
+    private var cluster: ClusterID?
     private var guarantee: ReadGuarantee
     /// The answer that the reader has not taken yet.
     private var answer: [UInt8]?
@@ -38,6 +43,7 @@ final class ClientStream {
         self.id = id
         self.router = router
         self.guarantee = guarantee
+        self.query = query
         cursor = query
     }
 
@@ -84,7 +90,8 @@ final class ClientStream {
         }
     }
 
-    private func open() {
+    /// - Parameter needsIdentity: Whether to connect again if the node's hello is older than its cluster.
+    private func open(needsIdentity: Bool = true) {
         phase = .opening
         var origin: (connection: ClientConnection, route: ClientRoute)?
         let request = ClientRequest(.openStream(cursor, ReadConsistency(guarantee)), trace: router.options.trace)
@@ -92,6 +99,17 @@ final class ClientStream {
             guard case .opening = phase else { return }
             if case .failure(let error) = result { return leave(for: .ended(error)) }
             guard let part = try? result.get().streamPart, let origin else { return leave(for: .ended(.notAPart)) }
+            let identity = origin.connection.server.cluster
+            if identity == nil, needsIdentity {
+                origin.connection.send(ClientRequest(.closeStream(part.stream)))
+                origin.connection.retire()
+                return open(needsIdentity: false)
+            }
+            if let cluster, let identity, identity != cluster, cursor != query {
+                origin.connection.send(ClientRequest(.closeStream(part.stream)))
+                return leave(for: .ended(.replaced))
+            }
+            cluster = identity ?? cluster
             let link = router.streams.link(on: origin.connection, origin.route, router: router)
             link.add(self)
             confirmations = link.confirmations
@@ -143,5 +161,7 @@ final class ClientStream {
 }
 
 extension RaftError {
+    fileprivate static let replaced = RaftError(
+        .clusterReplaced, "the cluster was restored or formed again, so the stream cannot go on: read the state again")
     fileprivate static let notAPart = RaftError(.protocolBroken, "the node answered a stream with something else")
 }

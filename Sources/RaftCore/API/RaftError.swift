@@ -141,6 +141,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let wrongMachine = Code(.wrongMachine)
         /// The endpoints lead to a cluster with another name than the client's. Nothing was sent there.
         public static let wrongCluster = Code(.wrongCluster)
+        /// A stream cannot go on, because its cluster was restored, recovered or formed again: begin a new stream.
+        public static let clusterReplaced = Code(.clusterReplaced)
 
         private enum Name: UInt8 {
             case notLeader = 1, overloaded, tooLarge, notFormed, unknown, refused, stopped, failed, formation,
@@ -149,7 +151,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
                 termChanged
             case amnesiac, sessionExpired, diskFull, halted
             case unreachable = 128, connectionLost, timedOut, cancelled, protocolBroken, closed, wrongMachine
-            case wrongCluster
+            case wrongCluster, clusterReplaced
         }
     }
 }

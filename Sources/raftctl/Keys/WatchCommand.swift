@@ -1,5 +1,8 @@
 import ArgumentParser
+import RaftClient
+import RaftCore
 import RaftKeyValue
+import RaftMembership
 
 /// The command `raftctl watch`.
 struct WatchCommand: AsyncParsableCommand {
@@ -12,7 +15,8 @@ struct WatchCommand: AsyncParsableCommand {
             of a deleted key is null.
 
             No change is missed or repeated, also if nodes fail. If no node answers, the command reports this on \
-            standard error and continues. It exits 4 if a change that it needs was compacted.
+            standard error and continues. It exits 4 if a change that it needs was compacted, or if the cluster \
+            was restored or formed again.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -41,18 +45,20 @@ struct WatchCommand: AsyncParsableCommand {
                     next = page.revision + 1
                 }
             }
-            try await follow(WatchRequest(span, from: next, reportsProgress: true), in: store)
+            try await follow(WatchRequest(span, from: next, reportsProgress: true), in: store, of: calls.client)
         }
     }
 
     /// Prints changes until the process is interrupted. Begins again where it was if the cluster cannot be reached.
-    private func follow(_ request: WatchRequest, in store: KeyValueStore) async throws {
+    private func follow(_ request: WatchRequest, in store: KeyValueStore, of client: RaftClient) async throws {
         var request = request
+        var cluster: ClusterID?
         var hasBegun = revision == nil
         var isCutOff = false
         while true {
             do {
                 for try await update in store.watch(request).updates {
+                    if case .created = update { cluster = try await identity(of: client, expecting: cluster) }
                     if isCutOff { StandardOutput.writeError("raftctl: the keys can be read again\n") }
                     (hasBegun, isCutOff) = (true, false)
                     try show(update.events)
@@ -69,6 +75,15 @@ struct WatchCommand: AsyncParsableCommand {
             }
             try await Task.sleep(for: .milliseconds(200))
         }
+    }
+
+    /// Returns the identity of the cluster. Throws if it has changed, because revisions then mean something else.
+    private func identity(of client: RaftClient, expecting former: ClusterID?) async throws -> ClusterID? {
+        guard let present = try await client.status().cluster else { return former }
+        guard former == nil || present == former else {
+            throw Failure(.refused, "the cluster was restored or formed again: start a new watch")
+        }
+        return present
     }
 
     private func show(_ events: [KeyValueEvent]) throws(Failure) {

@@ -40,16 +40,16 @@ final class FakeNode: Sendable {
     /// Starts a node.
     /// - Parameters:
     ///   - machine: The name of its state machine.
+    ///   - identity: The identity of its cluster in each hello. The last one is repeated.
     ///   - relayed: The answer on connections that allow the node to relay; nil for that of `behaviour`.
     ///   - behaviour: Gets each request and the number of earlier ones.
     static func start(
-        at address: RaftAddress? = nil, machine: String = "keyvalue", cluster: String = "demo", relayed: Action? = nil,
+        at address: RaftAddress? = nil, machine: String = "keyvalue", cluster: String = "demo",
+        identity: [ClusterID?] = [Samples.cluster], relayed: Action? = nil,
         _ behaviour: @escaping @Sendable (ClientRequest, Int) -> Action
     ) async throws -> FakeNode {
         let address = if let address { address } else { try freeAddress() }
         let log = RequestLog()
-        let hello = ServerHello(
-            maximumFrameLength: 1 << 22, clusterName: cluster, machine: machine, node: 1, cluster: nil)
         var options = SocketListener.Options()
         options.allowInsecureTCP = true
         let listener = try await SocketListener.listen(
@@ -57,6 +57,10 @@ final class FakeNode: Sendable {
             refused: { _ in },
             initializer: { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    let position = min(log.connections.withLock { $0 }, identity.count - 1)
+                    let hello = ServerHello(
+                        maximumFrameLength: 1 << 22, clusterName: cluster, machine: machine, node: 1,
+                        cluster: identity[position])
                     try channel.pipeline.syncOperations.addHandler(
                         FakeNodeHandler(log: log, hello: hello, relayed: relayed, behaviour: behaviour))
                 }
