@@ -1,6 +1,7 @@
 #if Etcd
     import Foundation
     import NIOCore
+    import NIOEmbedded
     import RaftCore
     import RaftKeyValue
     import RaftTesting
@@ -56,6 +57,25 @@
                 let last = try #require(try slow.replies().last)
                 #expect(last.canceled && last.compactRevision == 9)
                 #expect(revisions(try fast.replies()) == Array(2...10))
+            }
+        }
+
+        @Test("Before a graceful stop, a watch is told how far it has come, unless its client knows that")
+        func lastProgress() throws {
+            try EmbeddedGateway.run { _, client in
+                let quiet = try watch(client) { $0.key = data("b") }
+                let future = try watch(client) { $0.startRevision = 22 }
+                let busy = try watch(client)
+                let slow = try watch(client)
+                slow.reads = false
+                for _ in 2...21 { try client.put("a", large) }
+                #expect(revisions(try busy.replies()) == Array(2...21))
+                client.socket.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+                #expect(try quiet.replies().map { [$0.watchID, $0.header.revision] } == [[0, 21]])
+                #expect(quiet.failure == .stopped)
+                for stream in [future, busy] { #expect(try stream.replies().isEmpty) }
+                slow.reads = true
+                #expect(try slow.replies().allSatisfy { !$0.events.isEmpty })
             }
         }
 

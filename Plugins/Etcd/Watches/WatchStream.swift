@@ -118,6 +118,7 @@
 
         func take(_ events: [PBEvent], through revision: Revision, for watcher: Watcher, from: KeyValueMachine) {
             watcher.hadEvents = true
+            watcher.lastEventRevision = events.last?.kv.modRevision ?? watcher.lastEventRevision
             var reply = reply(to: watcher.id, at: revision)
             guard watcher.allowsFragments else {
                 reply.events = events
@@ -146,7 +147,7 @@
         // MARK: Progress
 
         // A reply without events promises that every event up to its revision was sent before it. Clients resume after
-        // that revision, so none goes to a watch that is behind or that starts later.
+        // that revision, so the store's revision never goes to a watch that is behind or that starts later.
 
         private func answerProgressRequests(at revision: Revision) {
             guard progressRequests > 0, !group.isBehind, call.hasRoom else { return }
@@ -164,6 +165,16 @@
                 if isQuiet, !watcher.isBehind, watcher.start <= revision + 1 {
                     call.send(reply(to: watcher.id, at: revision))
                 }
+            }
+        }
+
+        /// Tells each watch how far it has come, so that a quiet one does not resume at a revision that is compacted.
+        func connectionWillClose() {
+            for watcher in watchers.values {
+                let revision = watcher.isBehind ? watcher.next - 1 : server.watches.revision
+                // Some releases of etcd's Go client resume at this revision, not after it, and would repeat its events.
+                guard revision >= watcher.start, revision > watcher.lastEventRevision else { continue }
+                call.send(reply(to: watcher.id, at: revision))
             }
         }
 

@@ -21,6 +21,8 @@
         var wantsProgress = false
         /// Whether it has had events in this interval of progress replies.
         var hadEvents = false
+        /// The revision of the last event that it has had; 0 before the first one.
+        var lastEventRevision: Revision = 0
 
         init(_ span: KeySpan, from start: Revision, in owner: WatchGroup) {
             (self.span, self.owner, self.start, next) = (span, owner, start, start)

@@ -18,6 +18,8 @@
         func resumeReplies()
         /// Called about once a second.
         func tick(at now: NIODeadline)
+        /// Tells that the call is about to be ended, and that its client should repeat it on another connection.
+        func connectionWillClose()
         /// Tells, once, that the call was finished or that its client has left.
         func callEnded()
     }
@@ -30,6 +32,7 @@
         func requestsEnded() {}
         func resumeReplies() {}
         func tick(at now: NIODeadline) {}
+        func connectionWillClose() {}
     }
 
     /// One exchange of HTTP: the requests of one call, and its replies. It hides the format and the version of HTTP.

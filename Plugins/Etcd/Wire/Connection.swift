@@ -175,7 +175,10 @@
             shutdownSince = server.loop.now
             guard let transport else { return close() }
             transport.beginShutdown()
-            for call in calls.values where call.method.isEndless { call.fail(EtcdError.stopped) }
+            for call in calls.values where call.method.isEndless {
+                call.handler?.connectionWillClose()
+                call.fail(EtcdError.stopped)
+            }
         }
 
         func closeWhenIdle() {
