@@ -2,6 +2,7 @@ import NIOCore
 import NIOEmbedded
 import RaftClient
 import RaftCore
+import RaftTLS
 import Testing
 
 @testable import RaftService
@@ -64,6 +65,21 @@ struct ConnectionStreamsTests {
         try channel.close().wait()
         harness.loop.run()
         #expect(harness.service.streams.count == 0 && harness.hub.streamPlaces == 0 && harness.hub.readBytes == 0)
+    }
+
+    @Test("A waiting stream gets its cursor before a stop or new certificates end it", arguments: [true, false])
+    func lastCursor(stops: Bool) throws {
+        let harness = SessionHarness()
+        let channel = try harness.greeted()
+        try harness.send([Self.open()], on: channel)
+        #expect(try serve([], harness, on: channel) == ["cursor"])
+        try harness.send([Self.next(1)], on: channel)
+        if stops {
+            _ = harness.hub.drain()
+        } else {
+            channel.pipeline.fireUserInboundEventTriggered(CertificateEvent.replaced(closesIn: .seconds(1800)))
+        }
+        #expect(try serve([], harness, on: channel) == ["cursor", "goodbye"])
     }
 
     @Test("The streams of a connection and of a node are limited")

@@ -368,6 +368,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
 
     private func leaveIfIdle() {
         guard case .open = phase, inFlight == 0, outbound.readableBytes == 0 else { return }
+        guard streams?.prepareForEnd() ?? true else { return }
         let reason = hub.isDraining ? "this node is shutting down" : "the certificates were replaced: connect again"
         leave(Goodbye(.stopping, reason))
     }

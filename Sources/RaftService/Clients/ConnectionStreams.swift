@@ -44,6 +44,8 @@ final class ConnectionStreams {
     private var lastWrite = NIODeadline.distantPast
     private var nextProgress = NIODeadline.distantPast
     private var timer: Scheduled<Void>?
+    /// The streams whose last cursor the connection waits for; nil until it is about to end.
+    private var ending: Set<UInt64>?
 
     init(on connection: ClientConnection) {
         self.connection = connection
@@ -94,9 +96,20 @@ final class ConnectionStreams {
         for entry in entries.values where entry.call != nil { entry.stream.requestProgress() }
     }
 
+    /// Has the cursors of the waiting streams moved on, once, because the client will resume them elsewhere.
+    /// - Returns: Whether all of them were answered.
+    func prepareForEnd() -> Bool {
+        if let ending { return ending.isEmpty }
+        let waiting = entries.filter { $0.value.call != nil }
+        ending = Set(waiting.keys)
+        for entry in waiting.values { entry.stream.requestProgress() }
+        return waiting.isEmpty
+    }
+
     /// Closes a stream. A request that waits for it is answered with `error`.
     func close(_ number: UInt64, with error: RaftError = .streamClosed) {
         guard let entry = entries.removeValue(forKey: number) else { return }
+        ending?.remove(number)
         if blocked.count > 2 * entries.count + 64 { blocked = blocked.filter { entries[$0] != nil } }
         close(entry, with: error)
     }
@@ -145,7 +158,8 @@ final class ConnectionStreams {
         guard let entry = entries[number], let call = entry.call else { return }
         let part: Part
         do { part = try result.get() } catch { return close(number, with: error) }
-        if part.answer == nil, part.next != nil, part.next == entry.cursor {
+        let isLast = ending?.remove(number) != nil
+        if !isLast, part.answer == nil, part.next != nil, part.next == entry.cursor {
             // The client would learn nothing, so its request goes on waiting.
             guard part.wait == .nothing else { return ask(number) }
             blocked.append(number)
