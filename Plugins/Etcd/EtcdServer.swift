@@ -85,7 +85,9 @@
             let limit = Limits.share(of: options.limits.calls, holdingLittle: call.connection.calls.count <= 16)
             guard openCalls <= limit else { throw EtcdError.tooManyRequests }
             try call.require(call.method.role)
-            if call.requiresLeader, node.isKnown, !node.hasLeader { throw EtcdError.noLeader }
+            // Clients do not resume a watch after this error, so one that comes back after a restart may wait a little.
+            let mayWait = call.method == .watch && !node.hasLostLeader(at: loop.now)
+            if call.requiresLeader, node.isKnown, !node.hasLeader, !mayWait { throw EtcdError.noLeader }
             switch call.method {
             case .watch: call.handler = WatchStream(call, in: self)
             case .keepAlive: call.handler = KeepAliveStream(call, in: self)

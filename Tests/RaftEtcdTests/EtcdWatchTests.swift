@@ -2,6 +2,7 @@
     import Foundation
     import NIOCore
     import NIOEmbedded
+    import NIOHPACK
     import RaftCore
     import RaftKeyValue
     import RaftTesting
@@ -76,6 +77,20 @@
                 for stream in [future, busy] { #expect(try stream.replies().isEmpty) }
                 slow.reads = true
                 #expect(try slow.replies().allSatisfy { !$0.events.isEmpty })
+            }
+        }
+
+        @Test("A new watch that requires a leader waits for an election, but not for a lost quorum")
+        func election() throws {
+            try EmbeddedGateway.run { gateway, client in
+                var status = gateway.cluster.status()
+                status.leader = nil
+                gateway.server.node.take(status)
+                let early = try client.open("Watch/Watch", headers: ["hasleader": "true"])
+                #expect(early.failure == nil)
+                gateway.advance(by: .seconds(4))
+                #expect(early.failure == .noLeader)
+                #expect(try client.open("Watch/Watch", headers: ["hasleader": "true"]).failure == .noLeader)
             }
         }
 

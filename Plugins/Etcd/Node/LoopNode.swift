@@ -45,7 +45,8 @@
 
         var hasLeader: Bool { withoutLeaderSince == nil }
 
-        func timeWithoutLeader(at now: NIODeadline) -> TimeAmount { now - (withoutLeaderSince ?? now) }
+        /// Returns whether the node has been without a leader for longer than a usual election takes.
+        func hasLostLeader(at now: NIODeadline) -> Bool { now - (withoutLeaderSince ?? now) >= .seconds(3) }
 
         /// Runs `work` in a task on the event loop, and passes its result on.
         func run<Value: Sendable>(
@@ -110,7 +111,7 @@
             }
         }
 
-        private func take(_ status: RaftStatus) {
+        func take(_ status: RaftStatus) {
             // Clients take 0 for a missing value.
             header.clusterID = max(1, status.cluster.map { $0.high ^ $0.low } ?? 0)
             (header.memberID, header.raftTerm) = (status.node.rawValue, max(1, status.term.rawValue))

@@ -271,7 +271,7 @@
             if let incompleteSince, now - incompleteSince >= server.options.limits.stall {
                 return fail(EtcdError(.deadlineExceeded, "the rest of the request did not arrive in time"))
             }
-            if requiresLeader, method.isEndless, server.node.timeWithoutLeader(at: now) >= .seconds(3) {
+            if requiresLeader, method.isEndless, server.node.hasLostLeader(at: now) {
                 return fail(EtcdError.noLeader)
             }
             handler?.tick(at: now)
