@@ -71,13 +71,14 @@
                 var older = RangeRequest(
                     request.queue, limit: 1, sortTarget: .createRevision, isDescending: true, keysOnly: true)
                 older.maxCreateRevision = own.createRevision - 1
+                let revision = machine.revision
                 try server.findFirst(older, in: machine, for: call) { [self] before in
                     guard let before else {
-                        return linearizable ? win(own, at: machine.revision) : check(linearizable: true)
+                        return linearizable ? win(own, at: revision) : check(linearizable: true)
                     }
                     if group.receiver == nil { group.open(for: self) }
                     for key in [before.key, own.key] {
-                        let watcher = Watcher(.key(key), from: machine.revision + 1, in: group)
+                        let watcher = Watcher(.key(key), from: revision + 1, in: group)
                         watcher.omitsPuts = true
                         try group.add(watcher)
                     }

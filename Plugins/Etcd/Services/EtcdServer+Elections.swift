@@ -110,7 +110,12 @@
             for event in events where event.kv.modRevision > reported && !group.isEmpty {
                 guard leader == nil || event.kv.key == leader?.key else { continue }
                 reported = event.kv.modRevision
-                report(at: reported, of: machine)
+                // A new value of the leader needs no search.
+                if leader != nil, event.type == .put {
+                    send(event.kv, at: reported)
+                } else {
+                    report(at: reported, of: machine)
+                }
             }
         }
 
