@@ -302,7 +302,7 @@ struct ClientSessionTests {
     @Test("A query is answered with the requested guarantee")
     func consistency() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
+        let channel = try harness.greeted(isDirect: true)
         let guarantees: [ReadGuarantee] = [.linearizable, .lease, .follower, .stale, .stale(atMost: .seconds(2))]
         try harness.send(guarantees.map { .query([1], $0) }, on: channel)
         #expect(harness.service.queries.map(\.guarantee) == guarantees)

@@ -116,12 +116,7 @@ struct GreedyClientTests {
     @Test("A member that may relay a query tries to answer it itself (W11)")
     func ownQueries() throws {
         let harness = SessionHarness()
-        for isDirect in [true, false] {
-            let channel = try harness.accept()
-            try harness.send(ClientHello(maximumFrameLength: 1 << 20, isDirect: isDirect), on: channel)
-            harness.loop.run()
-            try harness.send([.query([1])], on: channel)
-        }
+        for isDirect in [true, false] { try harness.send([.query([1])], on: try harness.greeted(isDirect: isDirect)) }
         #expect(harness.service.queries.map(\.guarantee) == [.linearizable, .follower])
     }
 }

@@ -42,9 +42,11 @@ final class SessionHarness {
     }
 
     /// Returns a connection on which both sides have sent their hello.
-    func greeted(maximumFrameLength: Int = 1 << 20, from host: String? = nil) throws -> EmbeddedChannel {
+    func greeted(
+        maximumFrameLength: Int = 1 << 20, from host: String? = nil, isDirect: Bool = false
+    ) throws -> EmbeddedChannel {
         let channel = try accept(from: host)
-        try send(ClientHello(maximumFrameLength: maximumFrameLength), on: channel)
+        try send(ClientHello(maximumFrameLength: maximumFrameLength, isDirect: isDirect), on: channel)
         loop.run()
         _ = try received(on: channel)
         return channel
