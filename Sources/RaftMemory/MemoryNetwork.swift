@@ -265,6 +265,7 @@ struct MemoryEnvironment: RuntimeEnvironment {
 
     var driverQueue: any TimedQueue { serialQueue }
     func now() -> Instant { Instant(nanoseconds: MonotonicClock.nanoseconds()) }
+    var readClock: @Sendable () -> UInt64 { MonotonicClock.nanoseconds }
     func random() -> UInt64 { RandomSource.next() }
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue {
         switch purpose {

@@ -76,7 +76,7 @@ struct ApplierState {
     /// Whether the applier has paused for other work on the driver's queue. Requests then wait for `goOn`.
     var isPaused = false
     /// The time until the applier ends its batch. On the driver's queue it then pauses (rule P6).
-    var budget = TimeBudget()
+    var budget: TimeBudget
     /// Requests that wait because the applier restores a snapshot, needs one, or has paused.
     var held: [ApplyRequest] = []
     /// The last class of proposals that accepted outputs of this state machine.
@@ -106,7 +106,10 @@ struct ApplierState {
         case failed
     }
 
-    init(applied: LogIndex) { self.applied = applied }
+    init(applied: LogIndex, _ options: EngineOptions) {
+        budget = TimeBudget(options.longestTurn)
+        self.applied = applied
+    }
 
     var applied: LogIndex {
         get { replicated.last.index }
@@ -181,7 +184,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         clock: @escaping @Sendable () -> UInt64 = { 0 }, tracer: RaftTracer = .silent,
         report: @escaping @Sendable (Mail) -> Void
     ) {
-        state = ApplierState(applied: applied)
+        state = ApplierState(applied: applied, options)
         self.machine = machine
         self.serialQueue = serialQueue
         self.isInline = isInline
@@ -546,6 +549,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     // MARK: Pauses on the driver's queue
 
+    @inline(__always)
     var now: Instant { Instant(nanoseconds: clock()) }
 
     /// Begins to count the time of a request, and returns whether there is time for it.

@@ -61,7 +61,7 @@ final class ApplyQueue {
             isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
             gate: gate, gauge: gauge, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
             crashes: crashes, streams: streams, store: store, readers: readers, digests: digests,
-            clock: { environment.now().rawValue }, tracer: tracer, report: { mailbox.post($0) })
+            clock: environment.readClock, tracer: tracer, report: { mailbox.post($0) })
     }
 
     /// The applier's `OutputFeed`. Any thread may use it.

@@ -75,10 +75,17 @@ package enum QueuePurpose: Hashable, Sendable {
 package protocol RuntimeEnvironment: Sendable {
     /// Returns the present time. May be called from any thread.
     func now() -> Instant
+    /// A function that returns `now()` in nanoseconds. It is called after each command, so it should not go through this
+    /// protocol.
+    var readClock: @Sendable () -> UInt64 { get }
     /// Returns a random number. In a simulation it is reproducible.
     func random() -> UInt64
     /// The queue on which the driver runs.
     var driverQueue: any TimedQueue { get }
     /// Makes a queue whose jobs may block without holding up the driver.
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue
+}
+
+extension RuntimeEnvironment {
+    package var readClock: @Sendable () -> UInt64 { { now().rawValue } }
 }

@@ -3,8 +3,6 @@
 /// It counts all work in a row, however many requests that is. Time without work is given back, so work that takes less
 /// than half of the thread never uses it up.
 package struct TimeBudget: Sendable {
-    /// The time of work after which other work gets a turn, in nanoseconds.
-    package static var longestTurn: UInt64 { 10_000_000 }
     /// Half of the pause after a turn, in nanoseconds.
     ///
     /// Wait for it twice. An event loop reads its sockets only when no task is due, and a single timer would be due at
@@ -15,7 +13,8 @@ package struct TimeBudget: Sendable {
     private var used: UInt64 = 0
     private var last = Instant.origin
 
-    package init(limit: UInt64 = TimeBudget.longestTurn) { self.limit = limit }
+    /// - Parameter limit: The time of work after which other work gets a turn.
+    package init(_ limit: Duration) { self.limit = limit.nanoseconds }
 
     package var isUsedUp: Bool { used >= limit }
 

@@ -18,7 +18,7 @@ final class ConnectionTurns {
 
     init(on eventLoop: any EventLoop, longestTurn: Duration) {
         self.eventLoop = eventLoop
-        budget = TimeBudget(limit: longestTurn.nanoseconds)
+        budget = TimeBudget(longestTurn)
     }
 
     /// Returns whether a connection may begin to work now. If not, it must call `wait`.

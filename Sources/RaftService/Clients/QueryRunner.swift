@@ -40,7 +40,7 @@ extension RaftError {
 /// the slow ones go to another, so that no quick query waits for a slow one either. Any thread may use this object.
 final class QueryRunner: Sendable {
     private struct State {
-        var budget = TimeBudget()
+        var budget: TimeBudget
         /// The state for all queries that wait. A copy for each would keep old values in memory, and a later state is
         /// always fresh enough.
         var newest: AnyStateMachine?
@@ -53,10 +53,11 @@ final class QueryRunner: Sendable {
     // The limit of the clients' requests bounds both.
     private let quick: ReaderPool
     private let slow: ReaderPool
-    private let state = Mutex(State())
+    private let state: Mutex<State>
 
-    init(in environment: any RuntimeEnvironment) {
+    init(in environment: any RuntimeEnvironment, longestTurn: Duration) {
         self.environment = environment
+        state = Mutex(State(budget: TimeBudget(longestTurn)))
         quick = ReaderPool(in: environment, threads: 1, limit: .max)
         slow = ReaderPool(in: environment, threads: 1, limit: .max)
     }

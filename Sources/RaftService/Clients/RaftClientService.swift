@@ -22,7 +22,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         self.json = json
         reports = metrics
         bodies = BackupBodies(raft: raft)
-        queries = QueryRunner(in: raft.host.environment)
+        queries = QueryRunner(in: raft.host.environment, longestTurn: raft.options.longestTurn)
     }
 
     var machineName: String { json?.name ?? "" }

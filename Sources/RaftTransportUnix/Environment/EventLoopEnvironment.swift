@@ -34,6 +34,8 @@ package final class EventLoopEnvironment: RuntimeEnvironment {
 
     package func now() -> Instant { Instant(nanoseconds: MonotonicClock.nanoseconds()) }
 
+    package var readClock: @Sendable () -> UInt64 { MonotonicClock.nanoseconds }
+
     package func random() -> UInt64 { RandomSource.next() }
 
     package func makeQueue(for purpose: QueuePurpose) -> any SerialQueue {

@@ -83,13 +83,14 @@ struct InProcessCluster<Machine: StateMachine>: Sendable {
     ///
     /// With `--operations`, the instructions of the operations are counted. Heartbeats and snapshots would change the
     /// count, more so under valgrind, where the program is slow. Heartbeats are therefore rare, and there are no
-    /// snapshots.
+    /// snapshots. Nor does the slowness end a turn, which would split the batches.
     private static func raftOptions(_ parameters: BenchParameters) -> RaftOptions {
         var options = RaftOptions()
         guard parameters.operations != nil else { return options }
         options.heartbeatInterval = .seconds(1)
         options.electionTimeout = .seconds(2) ... .seconds(3)
         options.snapshotEntries = 0
+        options.longestTurn = .seconds(1)
         return options
     }
 

@@ -17,6 +17,7 @@ struct OneThreadEnvironment: RuntimeEnvironment {
 
     var driverQueue: any TimedQueue { inner.driverQueue }
     func now() -> Instant { inner.now() }
+    var readClock: @Sendable () -> UInt64 { inner.readClock }
     func random() -> UInt64 { inner.random() }
     func makeQueue(for purpose: QueuePurpose) -> any SerialQueue {
         purpose == .storage || purpose == .machine ? inner.driverQueue : inner.makeQueue(for: purpose)
