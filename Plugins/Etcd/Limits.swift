@@ -35,7 +35,7 @@
         /// The time after which an HTTP/1 connection without requests is closed.
         var idle = TimeAmount.minutes(10)
 
-        /// Returns the part of a common limit that a connection may fill. The last quarter is for those that hold little.
+        /// Returns the part of a common limit that a connection may fill. A quarter is kept for those that hold little.
         static func share(of limit: Int, holdingLittle: Bool) -> Int { holdingLittle ? limit : limit - limit / 4 }
     }
 

@@ -75,8 +75,8 @@ package enum QueuePurpose: Hashable, Sendable {
 package protocol RuntimeEnvironment: Sendable {
     /// Returns the present time. May be called from any thread.
     func now() -> Instant
-    /// A function that returns `now()` in nanoseconds. It is called after each command, so it should not go through this
-    /// protocol.
+    /// A function that returns `now()` in nanoseconds. It is called after each command, so it should be faster than a
+    /// call through this protocol.
     var readClock: @Sendable () -> UInt64 { get }
     /// Returns a random number. In a simulation it is reproducible.
     func random() -> UInt64
