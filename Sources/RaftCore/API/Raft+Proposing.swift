@@ -95,6 +95,8 @@ extension Raft: Replicated {
         }
         return try await traced(.propose, failure: failure) { trace throws(RaftError) in
             var proposals: [GroupedProposal<Machine.Output>] = []
+            let outputs = UnsafeMutablePointer<Machine.Output>.allocate(capacity: payloads.count)
+            defer { outputs.deallocate() }
             await withCheckedContinuation { continuation in
                 let group = ProposalGroup(count: payloads.count) { continuation.resume() }
                 // A command also needs the versions of those before it, so that a refusal leaves no gap (rule C9).
@@ -103,13 +105,20 @@ extension Raft: Replicated {
                     version = max(version, needed)
                     proposals.append(
                         GroupedProposal(
-                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace, group: group))
+                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace, group: group,
+                            output: outputs + proposals.count))
                 }
                 host.mailbox.post(proposals: proposals)
             }
             var outcomes: [Result<Machine.Output, RaftError>] = []
             outcomes.reserveCapacity(proposals.count)
-            for position in proposals.indices { outcomes.append(proposals[position].outcome) }
+            for position in proposals.indices {
+                if let error = proposals[position].error {
+                    outcomes.append(.failure(error))
+                } else {
+                    outcomes.append(.success((outputs + position).move()))
+                }
+            }
             return outcomes
         }
     }

@@ -126,20 +126,29 @@ package final class GroupedProposal<Output: Sendable>: TypedProposal<Output>, @u
     // The group's counter orders the two.
     private let group: ProposalGroup
     override var batch: ProposalGroup? { group }
-    package private(set) var outcome: Result<Output, RaftError> = .failure(.shuttingDown)
+    /// The memory that gets the output. A property of a type such as `Result<Output, RaftError>` would be looked up at
+    /// run time three times for each command.
+    private let output: UnsafeMutablePointer<Output>
+    /// The reason why the proposal has failed. If it has ended without one, `output` is initialised.
+    @exclusivity(unchecked) package private(set) var error: RaftError?
 
-    package init(payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?, group: ProposalGroup) {
+    /// - Parameter output: Memory without a value, which must stay until the proposal has ended.
+    package init(
+        payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?, group: ProposalGroup,
+        output: UnsafeMutablePointer<Output>
+    ) {
         self.group = group
+        self.output = output
         super.init(payload: payload, version: version, requiredTerm: requiredTerm, trace: trace)
     }
 
     package override func succeed(_ output: Output, at index: LogIndex) {
-        outcome = .success(output)
+        self.output.initialize(to: output)
         group.endOne()
     }
 
     package override func fail(_ error: RaftError) {
-        outcome = .failure(error)
+        self.error = error
         group.endOne()
     }
 }

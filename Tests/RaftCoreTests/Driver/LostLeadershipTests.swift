@@ -115,8 +115,10 @@ struct LostLeadershipTests {
     func behindSnapshot() throws {
         let bench = try Self.leader()
         let group = ProposalGroup(count: 2) {}
+        let output = UnsafeMutablePointer<Int>.allocate(capacity: 1)
+        defer { output.deallocate() }
         let batch = [6, 7].map {
-            GroupedProposal<Int>(payload: [$0], version: 1, requiredTerm: nil, trace: nil, group: group)
+            GroupedProposal<Int>(payload: [$0], version: 1, requiredTerm: nil, trace: nil, group: group, output: output)
         }
         bench.driver.mailbox.post(proposals: batch)
         bench.propose(8)
@@ -127,10 +129,7 @@ struct LostLeadershipTests {
         bench.driver.engine.log.reset(
             to: Snapshot(last: last, cluster: TestEngine.cluster, configuration: bench.engine.committed, size: 9))
         bench.driver.calls.willRestore(through: last.index, bench.engine, at: bench.environment.now())
-        let outcomes = batch.map {
-            if case .failure(let error) = $0.outcome { error.code } else { nil as RaftError.Code? }
-        }
-        #expect(outcomes == [.unknown, .notLeader])
+        #expect(batch.map(\.error?.code) == [.unknown, .notLeader])
         bench.driver.calls.endOverdue(bench.engine, at: bench.environment.now())
         guard case .forwardedCommands(let message) = bench.driver.calls.nextForwarded(bench.engine)?.message else {
             throw RaftError(.failed, "the single command is not forwarded")
