@@ -15,8 +15,8 @@ package struct LogClock: Sendable {
     private var since = Instant.origin
     /// Whether a leader's time stands still, because no client could renew its lease.
     private(set) var standsStill = false
-    /// A leader's applied index, and the last time at which it had grown or no entry was waiting.
-    private var progress = (applied: LogIndex.zero, at: Instant.origin)
+    /// The time by which a leader's applied index follows its last one.
+    private var applying = Lag()
 
     /// Begins the leadership of `term`.
     /// - Parameter last: The term of the last entry. The time of another leader may be ahead of that entry's, by the
@@ -26,13 +26,13 @@ package struct LogClock: Sendable {
         self.term = term
         since = now
         standsStill = false
-        progress.at = now
+        applying = Lag()
     }
 
-    /// Records a leader's applied and last index. Returns for how long entries have waited while none was applied.
+    /// Records a leader's applied and last index. Returns for how long an entry has waited to be applied, at least.
     mutating func measureStall(applied: LogIndex, last: LogIndex, at now: Instant) -> UInt64 {
-        if applied == last || applied != progress.applied { progress = (applied, now) }
-        return now - progress.at
+        applying.update(reached: applied, next: last, at: now)
+        return applying.waited(at: now)
     }
 
     /// Stops a leader's time, or lets it go on. Call `advance` first.
@@ -73,7 +73,8 @@ extension RaftEngine {
     mutating func reviewLogTime() {
         // Without this, a quiet time would look like a pause of this node.
         _ = logTime(at: now)
-        // Applying is the last step of a renewal, so this also shows a disk that hangs and a quorum that is missing.
+        // Applying is the last step of a renewal, so this also shows a disk that hangs, a quorum that is missing, and
+        // a long queue of slow commands.
         let stall = times.log.measureStall(applied: appliedIndex, last: log.last.index, at: now)
         let isStalled = stall > options.electionTimeout.upperBound
         times.log.standStill(isStalled || refusesAllCommands)

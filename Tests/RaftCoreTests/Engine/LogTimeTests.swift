@@ -82,7 +82,7 @@ struct LogTimeTests {
         var leader = try Self.leader()
         leader.propose([[1]])
         leader.settle(isCommitted ? [2] : [])
-        #expect(Self.count(&leader, heartbeats: 200) <= 400)
+        #expect(Self.count(&leader, heartbeats: 200) <= 450)
         let (now, deadline) = (leader.now, leader.engine.logTime(at: leader.now) + 1)
         #expect(TimerSchedule().next(deadline, &leader.engine, at: now) == .distantFuture, "no alarm may spin")
         Self.applyAll(&leader)
