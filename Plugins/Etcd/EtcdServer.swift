@@ -82,7 +82,9 @@
 
         /// Checks a new call, and gives it its handler if its requests are a stream.
         func open(_ call: Call) throws {
-            let limit = Limits.share(of: options.limits.calls, holdingLittle: call.connection.calls.count <= 16)
+            // A call takes about this much memory.
+            let limit = Limits.share(
+                of: options.limits.calls, holding: 2048 * (call.connection.calls.count - 1), adding: 0)
             guard openCalls <= limit else { throw EtcdError.tooManyRequests }
             try call.require(call.method.role)
             // Clients do not resume a watch after this error, so one that comes back after a restart may wait a little.

@@ -16,12 +16,12 @@
         var unsentBytesOfCall = 64 << 10
         var unsentBytesOfConnection = 32 << 20
         var unsentBytes = 128 << 20
-        /// The encoded size of the list in one reply. The items of a reply that is made in one piece have an eighth.
+        /// The encoded size of the list in one reply. See ``ReplyRoom``.
         var replyBytes = 128 << 20
         /// The size of the events of one revision for one watch.
         var revisionBytes = 32 << 20
         /// The memory for watches. Each counts with its span and 512 bytes.
-        var watchBytesOfCall = 32 << 20
+        var watchBytesOfConnection = 48 << 20
         var watchBytes = 96 << 20
         /// The number of requests that a client of HTTP/1 may send before their turn.
         var pipelinedRequests = 64
@@ -35,8 +35,13 @@
         /// The time after which an HTTP/1 connection without requests is closed.
         var idle = TimeAmount.minutes(10)
 
-        /// Returns the part of a common limit that a connection may fill. A quarter is kept for those that hold little.
-        static func share(of limit: Int, holdingLittle: Bool) -> Int { holdingLittle ? limit : limit - limit / 4 }
+        /// Returns the part of a common limit that may be filled when a connection asks for more memory.
+        ///
+        /// A third is kept for connections that hold little. Half of that is for single small requests, so that it is
+        /// enough for every connection.
+        static func share(of limit: Int, holding held: Int, adding bytes: Int) -> Int {
+            held + bytes <= 2048 ? limit : held <= 64 << 10 ? limit - limit / 6 : limit - limit / 3
+        }
     }
 
     /// The memory of waiting requests. Commands and reads are counted apart, so that neither keeps the other out.

@@ -136,11 +136,63 @@
             }
         }
 
+        @Test("While long lists are being read, a short one is served, and another long one waits")
+        func slowReaders() throws {
+            try EmbeddedGateway.run(
+                with: { options in
+                    options.limits.unsentBytes = 1_000_000
+                    options.limits.replyBytes = 8_000_000
+                }
+            ) { gateway, client in
+                for number in 0..<6 { try client.put("key\(number)", large) }
+                let slow = try client.open("KV/Range", all)
+                slow.reads = false
+                gateway.work()
+                var one = all
+                one.key = data("key5")
+                let long = try gateway.connect().open("KV/Range", all)
+                let short = try gateway.connect().open("KV/Range", one)
+                for _ in 0..<3 {
+                    gateway.advance(by: .milliseconds(5))
+                    gateway.work()
+                }
+                #expect(try short.replies(as: PBRangeReply.self).map(\.kvs.count) == [1] && !long.hasEnded)
+                slow.reads = true
+                gateway.advance(by: .milliseconds(5))
+                gateway.work()
+                #expect(try long.replies(as: PBRangeReply.self).map(\.kvs.count) == [6])
+            }
+        }
+
+        @Test("Incomplete requests of many connections leave room for a small read")
+        func incomplete() throws {
+            try EmbeddedGateway.run(with: { $0.limits.readBytes = 60_000 }) { gateway, client in
+                for _ in 0..<25 {
+                    let stream = try gateway.connect(as: .read).open("KV/Range")
+                    stream.send(bytes: ByteBuffer(bytes: [0, 0, 1, 0, 0] + [UInt8](repeating: 1, count: 2995)))
+                }
+                try client.call("KV/Range", all)
+            }
+        }
+
+        @Test("The watches of one connection leave room for those of another, also if each has its own stream")
+        func watches() throws {
+            try EmbeddedGateway.run(with: { $0.limits.watchBytes = 30 * 513 }) { gateway, client in
+                func isCreated(by client: Client) throws -> Bool {
+                    let stream = try client.open("Watch/Watch")
+                    try stream.send(PBWatch.with { $0.createRequest.key = data("a") })
+                    return try stream.replies().map(\.canceled) == [false]
+                }
+                #expect(try (0..<30).count { _ in try isCreated(by: client) } == 25)
+                #expect(try isCreated(by: gateway.connect()))
+            }
+        }
+
         @Test("A list that is encoded in pages is the same reply", arguments: [Format.grpc, .json], [0, 1, 3])
         func pieces(format: Format, pages: Int) throws {
             var whole = PBRangeReply.with { ($0.header.revision, $0.count, $0.more) = (5, 7, true) }
             let rest = whole
-            var list = ListReply(format, limit: .max)
+            var list = ListReply(format, in: ReplyRoom(bytes: .max))
             try list.add(PBRangeReply())
             for page in 0..<pages {
                 let items = ["[\(page)", "]}"].map { key in PBItem.with { $0.key = data(key) } }

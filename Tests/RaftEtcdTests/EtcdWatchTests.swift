@@ -138,7 +138,7 @@
 
         @Test("Many watches are created in order on one stream, up to its limit")
         func manyWatches() throws {
-            try EmbeddedGateway.run(with: { $0.limits.watchBytesOfCall = 600 * 513 }) { _, client in
+            try EmbeddedGateway.run(with: { $0.limits.watchBytesOfConnection = 600 * 513 }) { _, client in
                 let stream = try client.open("Watch/Watch")
                 for _ in 0...600 { try stream.send(PBWatch.with { $0.createRequest.key = data("a") }) }
                 #expect(try stream.replies().map(\.watchID) == Array(0..<600) + [-1])

@@ -3,22 +3,32 @@
     import RaftKeyValue
     import SwiftProtobuf
 
+    /// The size that the reply of a job of the worker may have.
+    struct ReplyRoom {
+        /// The size of the encoded list at which a reply takes no further page.
+        let bytes: Int
+        /// Whether that is less than usual, because other replies are unsent. A job that then throws
+        /// ``EtcdError/replyTooLarge`` runs again when there is room.
+        var isReduced = false
+
+        /// The size of the items of a reply that is made in one piece, which takes several times their memory.
+        var itemBytes: Int { bytes / 8 }
+    }
+
     /// A reply with a long list, which is encoded page by page. It needs little more memory than its encoded bytes.
     struct ListReply {
         private let format: Format
-        private let limit: Int
+        private let room: ReplyRoom
         private var pieces: [ByteBuffer] = []
         private var bytes = 0
 
-        /// - Parameters:
-        ///   - format: That of a call with one reply.
-        ///   - limit: The size of the encoded list at which the reply takes no further page.
-        init(_ format: Format, limit: Int) {
+        /// - Parameter format: That of a call with one reply.
+        init(_ format: Format, in room: ReplyRoom) {
             self.format = format
-            self.limit = limit
+            self.room = room
         }
 
-        var isFull: Bool { bytes >= limit }
+        var isFull: Bool { bytes >= room.bytes }
 
         /// Adds the elements of a reply in which only the list is set.
         mutating func add(_ page: some Message) throws {
@@ -47,11 +57,12 @@
             var request = request
             var count: Int?
             while true {
-                var result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : limit / 8)
+                var result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : room.itemBytes)
                 try add(page(result.items.map(PBItem.init)))
                 count = count ?? result.count
                 let next = request.next(after: result)
                 guard let next, isPaged, !isFull else {
+                    if next != nil, room.isReduced { throw EtcdError.replyTooLarge }
                     result.items = []
                     result.count = count ?? 0
                     return (result, next != nil)

@@ -47,7 +47,7 @@
             guard try request.visitsFewKeys(of: machine) else {
                 var search = request
                 if search.revision == 0 { search.revision = machine.revision }
-                worker.run(for: call, { [search] in try $0.range(search).items.first }, then: then)
+                worker.run(for: call, { [search] machine, _ in try machine.range(search).items.first }, then: then)
                 return false
             }
             try then(try machine.range(request).items.first)

@@ -19,8 +19,8 @@
                 }
                 worker.finish(
                     call,
-                    withPieces: { [empty = listReply(for: call)] machine in
-                        var list = empty
+                    withPieces: { [format = call.format] machine, room in
+                        var list = ListReply(format, in: room)
                         let (result, isCut) = try list.add(request, of: machine) { items in
                             PBRangeReply.with { $0.kvs = items }
                         }
@@ -46,15 +46,12 @@
             let isLocal = checked.isSerializable && !(txn.success.isEmpty && txn.failure.isEmpty)
             batches.read(linearizable: !isLocal, for: call) { [self] machine in
                 let header = node.header
-                let limit = options.limits.replyBytes / 8
                 if checked.readsSingleKeys, let result = try? machine.read(transaction) {
                     return call.finish(with: PBTxnReply(result, header))
                 }
-                worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: limit), header) }
+                worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: $1.itemBytes), header) }
             }
         }
-
-        func listReply(for call: Call) -> ListReply { ListReply(call.format, limit: options.limits.replyBytes) }
 
         func replyWithHeader(to call: Call) {
             batches.read(linearizable: false, for: call) { [self] in
@@ -85,13 +82,14 @@
                 }
                 worker.finish(
                     call,
-                    withPieces: { [header = node.header, empty = listReply(for: call)] machine in
-                        var list = empty
+                    withPieces: { [header = node.header, format = call.format] machine, room in
+                        var list = ListReply(format, in: room)
                         let before = RangeRequest(span, revision: deleted.revision - 1)
                         let added = try? list.add(before, of: machine) { items in
                             PBDeleteReply.with { $0.prevKvs = items }
                         }
                         guard added?.isCut == false else {
+                            if room.isReduced, list.isFull { throw EtcdError.replyTooLarge }
                             throw EtcdError(.unknown, "the keys were deleted, but their values cannot be returned")
                         }
                         return try list.finish(with: PBDeleteReply(deleted, header))

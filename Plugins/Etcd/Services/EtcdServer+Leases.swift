@@ -24,7 +24,7 @@
                     }
                     reply.grantedTtl = lease.timeToLive.components.seconds
                     guard request.keys, lease.keyCount > 0 else { return call.finish(with: reply) }
-                    worker.finish(call) { [reply] machine in
+                    worker.finish(call) { [reply] machine, _ in
                         var reply = reply
                         reply.keys = machine.keys(of: lease.id).map { Data($0) }
                         return reply
@@ -37,11 +37,11 @@
             batches.read(linearizable: true, for: call) { [self] _ in
                 worker.finish(
                     call,
-                    withPieces: { [header = node.header, empty = listReply(for: call)] machine in
-                        var list = empty
+                    withPieces: { [header = node.header, format = call.format] machine, room in
+                        var list = ListReply(format, in: room)
                         var last: LeaseID?
                         while case .leases(let ids, let more, _) = try machine.answer(.leases(after: last)) {
-                            guard !list.isFull else { throw EtcdError(.resourceExhausted, "there are too many leases") }
+                            guard !list.isFull else { throw EtcdError.replyTooLarge }
                             let leases = ids.map { id in PBLease.with { $0.id = id.rawValue } }
                             try list.add(PBLeasesReply.with { $0.leases = leases })
                             guard more else { break }

@@ -58,7 +58,6 @@
     final class WatchGroup {
         let call: Call
         private(set) var receiver: (any WatchReceiver)?
-        private(set) var bytes = 0
         /// Whether the group is in the hub's list for the next state.
         var isDue = false
 
@@ -92,18 +91,19 @@
         func add(_ watcher: Watcher) throws(EtcdError) {
             guard receiver != nil else { return }
             let limits = call.connection.server.options.limits
-            let share = Limits.share(of: limits.watchBytes, holdingLittle: bytes <= 4096)
-            guard bytes + watcher.bytes <= limits.watchBytesOfCall, hub.bytes + watcher.bytes <= share
+            let held = call.connection.watchBytes
+            let share = Limits.share(of: limits.watchBytes, holding: held, adding: watcher.bytes)
+            guard held + watcher.bytes <= limits.watchBytesOfConnection, hub.bytes + watcher.bytes <= share
             else { throw .tooManyRequests }
             watchers[ObjectIdentifier(watcher)] = watcher
-            bytes += watcher.bytes
+            call.connection.watchBytes += watcher.bytes
             hub.insert(watcher)
             if watcher.next <= hub.revision { fallBehind(watcher, at: watcher.next) }
         }
 
         func remove(_ watcher: Watcher) {
             guard watchers.removeValue(forKey: ObjectIdentifier(watcher)) != nil else { return }
-            bytes -= watcher.bytes
+            call.connection.watchBytes -= watcher.bytes
             hub.remove(watcher)
             if exchange(&watcher.isBehind, with: false) { behindCount -= 1 }
             if behind.count > 2 * behindCount { behind = behind.filter(\.isBehind)[...] }

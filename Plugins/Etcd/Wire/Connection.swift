@@ -24,6 +24,8 @@
         private(set) var calls: [Int: Call] = [:]
         /// The time at which the client has last taken bytes, or had none to take.
         var lastProgress: NIODeadline
+        /// The memory of the watches of all its calls.
+        var watchBytes = 0
 
         private let channel: any Channel
         private var socket: SocketHandler?
@@ -124,15 +126,12 @@
                 && server.unsentBytes < limits.unsentBytes + limits.replyBytes + limits.unsentBytesOfConnection
         }
 
-        /// Whether a reply of any size should be made.
-        var hasRoomForLargeReply: Bool { hasRoom && server.hasRoom }
-
         /// Counts the memory of a request until ``release(_:for:)``, or returns false if there is no room for it.
         ///
         /// One connection may fill half of a limit.
         func hold(_ bytes: Int, for kind: RequestBytes.Kind) -> Bool {
             let limit = kind == .commands ? limits.commandBytes : limits.readBytes
-            let share = Limits.share(of: limit, holdingLittle: requestBytes[kind] <= 64 << 10)
+            let share = Limits.share(of: limit, holding: requestBytes[kind], adding: bytes)
             guard requestBytes[kind] + bytes <= limit / 2, server.requestBytes[kind] + bytes <= share else {
                 return false
             }
