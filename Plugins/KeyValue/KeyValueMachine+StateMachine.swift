@@ -10,11 +10,15 @@ extension KeyValueMachine: StateMachine {
     /// Always true, because a usual command takes only about a microsecond.
     public var isInline: Bool { true }
 
-    /// Returns whether a command may visit many keys, or has many operations.
-    public static func isSlow(encoded command: UnsafeRawBufferPointer) -> Bool {
-        guard PlainPut(command) == nil else { return false }
+    /// Returns 20 ms for a command that may visit many keys, 2 ms for each value that it may return, and zero if it is
+    /// always quick.
+    public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration {
+        guard PlainPut(command) == nil else { return .zero }
         // Decoding a large command would itself be slow.
-        return command.count > 64 << 10 || (try? KeyValueCommand(decoding: command))?.maximumWork ?? 0 > 512
+        guard command.count <= 64 << 10 else { return .milliseconds(20) }
+        guard let decoded = try? KeyValueCommand(decoding: command) else { return .zero }
+        let nanoseconds = max(200 * decoded.maximumWork, decoded.maximumResultBytes * 5 / 4)
+        return nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds)
     }
 
     /// The next ``KeyValueCommand/tick``: when a lease or a restore ends, history is too old, or memory is to be freed.

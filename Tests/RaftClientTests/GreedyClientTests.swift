@@ -27,16 +27,23 @@ struct GreedyClientTests {
             harness.service.answerNext()
             harness.loop.run()
         }
-        #expect(try harness.received(on: greedy).messages.count == 100 && harness.hub.slowCommands == 0)
+        #expect(try harness.received(on: greedy).messages.count == 100 && harness.hub.slowCommands.time == .zero)
     }
 
-    @Test("While many slow commands wait, each further connection has one")
+    @Test("Slow commands of many connections wait in turn, and are dropped when their clients leave")
     func manyConnections() throws {
         let harness = SessionHarness()
-        for _ in 0..<5 {
-            try harness.send(Array(repeating: .propose(FakeService.slowCommand), count: 20), on: try harness.greeted())
-        }
-        #expect(harness.service.waiting.count == 2 * 16 + 3)
+        let channels = try (0..<30).map { _ in try harness.greeted() }
+        for channel in channels { try harness.send([.propose(FakeService.slowCommand)], on: channel) }
+        try harness.send([.propose([1])], first: 2, on: channels[29])
+        #expect(harness.service.waiting.count == 16)
+        for channel in channels.dropLast() { try channel.close().wait() }
+        harness.loop.run()
+        for _ in 0..<16 { harness.service.answerNext() }
+        harness.loop.run()
+        #expect(harness.service.waiting == [FakeService.slowCommand, [1]])
+        for _ in 0..<2 { harness.service.answerNext() }
+        #expect(harness.hub.slowCommands.time == .zero && harness.hub.requestBytes == 0)
     }
 
     @Test("When their time is used up, connections take turns after a pause (P6)")

@@ -110,9 +110,14 @@ def watches_of_history():
 
 def native_slow_commands(): return Burst(native(PROPOSE, b"\2\3" + transaction(NATIVE_SORT, b"\1" + put(b"x")), 4000))
 def native_outputs(): return Burst(native(PROPOSE, b"\2\3" + transaction(b"\1" + put(b"x"), get(LONG)), 4000))
+def native_values(): return Burst(native(PROPOSE, b"\2\3" + transaction(b"\1" + put(b"x"), *[get({"key": b"large/000"})] * 2), 4000), stay=1)
 def native_large_puts(): return Burst(native(PROPOSE, b"\2\1" + put(b"x", bytes(1 << 20)), 100), 4, stay=2)
 def native_slow_queries(): return Burst(native(QUERY, b"\1\2\2" + transaction(*[NATIVE_SORT] * 32), 1000), stay=1)
 def native_idle_connections(): return Burst(native(QUERY, b"\4\2\1" + get({"key": b"large/000"})[1:], 1), 1000)
+
+
+def native_many_connections():
+    return Burst(native(PROPOSE, b"\2\3" + transaction(NATIVE_SORT, b"\1" + put(b"x")), 1), 1000, stay=2)
 
 
 def native_unread_outputs():
@@ -132,7 +137,7 @@ def native_streams():
 BURSTS = [slow_transactions, large_outputs, unread_outputs, many_small_items, wide_transactions, large_puts, renewals,
           slow_reads, quick_reads, whole_lists, unread_lists, status_calls, watches, watches_of_history, pipelined_requests,
           idle_connections, native_slow_commands, native_outputs, native_unread_outputs, native_large_puts, native_slow_queries,
-          native_quick_queries, native_streams, native_idle_connections]
+          native_values, native_many_connections, native_quick_queries, native_streams, native_idle_connections]
 
 
 # MARK: Clients
@@ -260,7 +265,7 @@ def main():
     parser.add_argument("--seconds", type=float, default=5, help="the length of each burst")
     parser.add_argument("--burst", action="append", choices=[kind.__name__ for kind in BURSTS] + ["all"], help="only this one")
     parser.add_argument("--memory", type=int, default=1024, help="the MiB that a node may have beside its state")
-    parser.add_argument("--wait", type=float, default=5, help="the seconds that the second client may wait in one burst")
+    parser.add_argument("--wait", type=float, default=10, help="the seconds that the second client may wait in one burst")
     parser.add_argument("--follower", action="store_true", help="all clients use a follower, and not the leader")
     options, failures = parser.parse_args(), []
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

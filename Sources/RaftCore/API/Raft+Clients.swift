@@ -49,8 +49,8 @@ extension Raft {
         }
     }
 
-    /// Returns whether an encoded command may take long to apply.
-    package var isSlowCommand: @Sendable (UnsafeRawBufferPointer) -> Bool { release.isSlow }
+    /// Returns the longest time that an encoded command can take.
+    package var longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration { release.longestTime }
 
     /// Checks a command and its position in a client session, and returns the version that it needs.
     fileprivate func check(_ payload: [UInt8], as call: SessionCall?) throws(RaftError) -> Int {

@@ -9,8 +9,8 @@ package struct MachineRelease: Sendable {
     private var name = ""
     /// Decodes a command, and returns the version that it needs (rule C9).
     package let versionOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> Int
-    /// Returns whether an encoded command may take long to apply.
-    private(set) var isSlow: @Sendable (UnsafeRawBufferPointer) -> Bool = { _ in false }
+    /// Returns the longest time that an encoded command can take.
+    private(set) var longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration = { _ in .zero }
 
     package init(version: Int, versionOfCommand: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Int) {
         self.version = version
@@ -23,7 +23,7 @@ package struct MachineRelease: Sendable {
             return
         }
         self = MachineRelease(version: Machine.version) { try Machine.version(ofEncoded: $0) }
-        isSlow = { Machine.isSlow(encoded: $0) }
+        longestTime = { Machine.longestTime(ofEncoded: $0) }
         usesTime = Machine.usesTime
         library = Machine.library
         var scalars = Machine.name.unicodeScalars

@@ -127,11 +127,12 @@ public protocol StateMachine: Sendable {
     /// the slowest one must take far less than an election timeout (rule P6).
     var isInline: Bool { get }
 
-    /// Returns whether an encoded command may take much longer than a usual one, in some state. Default: false.
+    /// Returns an estimate of the longest time that an encoded command can take in any state. Default: zero.
     ///
-    /// A connection of a remote client has only a few such commands in the log at a time, so that those of other
-    /// clients do not wait behind thousands. Called for each command, on any thread; the bytes may not be valid.
-    static func isSlow(encoded command: UnsafeRawBufferPointer) -> Bool
+    /// A node limits the sum for the commands of remote clients that are in the log, and lets their connections take
+    /// turns. So no client waits behind thousands of slow commands. Return zero for a command that is always quick.
+    /// Called for each command, on any thread; the bytes may not be valid.
+    static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration
 
     // MARK: Metrics
 
@@ -241,7 +242,7 @@ extension StateMachine {
     public mutating func advance(to entry: EntryPosition) {}
     public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }
-    public static func isSlow(encoded command: UnsafeRawBufferPointer) -> Bool { false }
+    public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration { .zero }
     public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {}
     public var metrics: [StateMachineMetric] { [] }
 

@@ -8,7 +8,7 @@ import RaftTracing
 ///
 /// `@unchecked Sendable`: answers come from any thread. Until `ReplyOutbox` has passed them to the event loop of the
 /// connection, they use only constants of the connection and of its hub, which are `Sendable`. Only the event loop uses
-/// `opener`.
+/// `opener` and `slowTime`.
 final class ClientCall: @unchecked Sendable {
     let connection: ClientConnection
     /// The number that the client gave to the request.
@@ -19,8 +19,6 @@ final class ClientCall: @unchecked Sendable {
     let bytes: Int
     /// Whether the request needs only the role `read`.
     let isRead: Bool
-    /// Whether the request is a command that may take long to apply.
-    let isSlow: Bool
     private let name: String
     /// The request's number in `ClientTally`.
     private let number: Int
@@ -31,6 +29,8 @@ final class ClientCall: @unchecked Sendable {
     private let relayable: ClientRequest?
     /// The client in whose share the request opens a session.
     var opener: SessionOpenings.Client?
+    /// The share of `ClientLimits.slowCommandTime` that the request uses; nil unless it is a slow command in the log.
+    @exclusivity(unchecked) var slowTime: Duration?
 
     /// - Parameter bytes: The size of the request's frame.
     init(_ request: ClientRequest, id: UInt64, bytes: Int, on connection: ClientConnection) {
@@ -38,8 +38,6 @@ final class ClientCall: @unchecked Sendable {
         self.id = id
         self.bytes = bytes + request.kind.overhead
         isRead = request.kind.role == .read
-        // A member has limited the slow commands of each of its clients already.
-        isSlow = !connection.isFromMember && request.kind.command.map { connection.hub.service.isSlow($0) } == true
         relayable = connection.allowsRelay ? request : nil
         places =
             switch request.kind {

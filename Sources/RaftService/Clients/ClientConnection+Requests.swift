@@ -11,7 +11,6 @@ extension ClientConnection {
         hub.countRequest(call.bytes, isRead: call.isRead)
         let hasRoom = hub.hasRoomForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
         inFlight += call.places
-        if call.isSlow { countSlowCommands(1) }
         if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
         if let owner, owner.role < request.kind.role {
@@ -25,6 +24,15 @@ extension ClientConnection {
         guard hasRoom || request.kind.isForOpenStream else {
             return call.answer(RaftError(.overloaded, "this node has too many unanswered requests: try again later"))
         }
+        // A member has limited the slow commands of its clients already.
+        if !isFromMember, let command = request.kind.command {
+            let time = hub.service.longestTime(of: command)
+            guard time == .zero else { return hub.slowCommands.add(call, taking: time) { self.serve(request, call) } }
+        }
+        serve(request, call)
+    }
+
+    private func serve(_ request: ClientRequest, _ call: ClientCall) {
         switch request.kind {
         case .propose(let command):
             hub.service.propose(command, as: nil, trace: call.trace) {
@@ -97,7 +105,7 @@ extension ClientConnection {
             }
             hub.service.bootstrap(members) { call.answer($0) { .formed($0) } }
         case .change(let changes, let expected):
-            self.changes[id] = hub.service.change(changes, expected: expected, trace: call.trace) {
+            self.changes[call.id] = hub.service.change(changes, expected: expected, trace: call.trace) {
                 call.answer($0) { .members($0.membership) }
             }
         case .transfer(let target): hub.service.transferLeadership(to: target) { call.answer($0) { .leads($0) } }

@@ -45,9 +45,8 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private var takenIn = 0
     /// The number of places that unanswered requests use.
     @exclusivity(unchecked) var inFlight = 0
-    /// The number of unanswered slow commands, and whether that is too many to read more.
-    @exclusivity(unchecked) private var slowCommands = 0
-    @exclusivity(unchecked) private var hasEnoughSlowCommands = false
+    /// Whether a command waits in `SlowCommands`. Later requests must not overtake it.
+    @exclusivity(unchecked) private var hasWaitingCommand = false
     /// Whether the connection has work for which `ConnectionTurns` had no time.
     @exclusivity(unchecked) private var isWaitingForTurn = false
     /// The queries that this node relays, and the functions that relay further ones.
@@ -144,7 +143,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         case .greeting, .leaving, .ended: false
         case .answering: true
         case .open:
-            endsReading || isWaitingForTurn || hasEnoughSlowCommands || inFlight >= hub.limits.maximumInFlight
+            endsReading || isWaitingForTurn || hasWaitingCommand || inFlight >= hub.limits.maximumInFlight
                 || outbound.readableBytes > hub.limits.pausingUnsentBytes
         }
     }
@@ -162,11 +161,9 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         return made
     }
 
-    func countSlowCommands(_ count: Int) {
-        slowCommands += count
-        hub.slowCommands += count
-        let limit = hub.limits.maximumSlowCommands
-        hasEnoughSlowCommands = slowCommands >= (hub.slowCommands < 2 * limit ? limit : 1)
+    func setHasWaitingCommand(_ waits: Bool) {
+        hasWaitingCommand = waits
+        if !waits { markDirty() }
     }
 
     /// Calls `start` when this connection has few relayed queries. The leader cannot drop those of a client that has
@@ -260,7 +257,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
     func respond(_ response: ClientResponse, to call: ClientCall) {
         inFlight -= call.places
         hub.countRequest(-call.bytes, isRead: call.isRead)
-        if call.isSlow { countSlowCommands(-1) }
+        if let time = call.slowTime { hub.slowCommands.end(time) }
         if !changes.isEmpty { changes[call.id] = nil }
         if !relayedQueries.isEmpty { relayedQueries.removeAll { $0 == call.id } }
         var response = response
@@ -442,6 +439,7 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         for giveUp in changes.values { giveUp() }
         changes = [:]
         unread.close()
+        if hasWaitingCommand { hub.slowCommands.drop(of: self) }
         // These calls now fail without being relayed.
         while let query = queriesToRelay.popFirst() { query.start() }
         streams?.end()

@@ -17,6 +17,7 @@ final class ClientConnections {
     let unsentParts: UnreadAnswers
     let unfinished: UnfinishedFrames
     let turns: ConnectionTurns
+    let slowCommands: SlowCommands
     let tally: ClientTally
     let tracer: RaftTracer
     /// Returns why the owner of a certificate may not be a client, or nil.
@@ -29,8 +30,6 @@ final class ClientConnections {
     /// The memory of all unanswered requests. Reads are counted apart, so that neither kind keeps the other out.
     @exclusivity(unchecked) private(set) var requestBytes = 0
     @exclusivity(unchecked) private(set) var readBytes = 0
-    /// The number of unanswered slow commands of all clients.
-    @exclusivity(unchecked) var slowCommands = 0
 
     /// The connections to the leader. Nil if the transport cannot relay requests.
     var relay: RequestRelay?
@@ -64,6 +63,7 @@ final class ClientConnections {
         self.tally = tally
         self.objection = objection
         outbox = ReplyOutbox(eventLoop: eventLoop)
+        slowCommands = SlowCommands(limit: limits.slowCommandTime)
         turns = ConnectionTurns(on: eventLoop, longestTurn: limits.longestTurn)
         unread = UnreadAnswers(limit: limits.maximumUnreadBytes)
         unsentParts = UnreadAnswers(limit: limits.maximumUnreadBytes)

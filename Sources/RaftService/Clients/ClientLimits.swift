@@ -18,9 +18,9 @@ package struct ClientLimits: Hashable, Sendable {
     /// Reads have half as much again, for themselves. The last quarter of either limit is for connections with few
     /// unanswered requests.
     package var maximumRequestBytes: Int
-    /// The number of unanswered slow commands at which the node stops reading from a connection. While all connections
-    /// together have twice as many, it stops at one.
-    package var maximumSlowCommands = 16
+    /// The time that all unanswered commands together may take, by `StateMachine.longestTime(ofEncoded:)`. A further
+    /// slow command waits for the turn of its connection, which is not read meanwhile.
+    package var slowCommandTime = Duration.milliseconds(400)
     /// The maximum number of queries of one connection that a member relays at a time. Further ones wait there.
     package var maximumRelayedQueries = 4
     /// The time for which the requests of all connections may keep the driver's thread in a row (rule P6).

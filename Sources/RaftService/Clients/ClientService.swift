@@ -28,8 +28,8 @@ package protocol ClientService: Sendable {
         _ session: SessionID, trace: TraceContext?,
         completion: @escaping @Sendable (Result<Void, RaftError>) -> Void)
 
-    /// Returns whether a command may take long to apply.
-    func isSlow(_ command: [UInt8]) -> Bool
+    /// Returns the longest time that a command can take; zero if it is always quick.
+    func longestTime(of command: [UInt8]) -> Duration
 
     /// Runs a query on the state machine.
     func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?)

@@ -12,8 +12,8 @@ struct EncodedCalls: Sendable {
     /// Calls back with a copy of the state machine. Where only the leader may answer, the other nodes of a daemon
     /// name it. An embedded node asks it, as for the reads of its own program.
     let read: @Sendable (ReadGuarantee, TraceContext?, ReaderPool.Client, @escaping ReadCompletion) -> Void
-    /// Returns whether an encoded command may take long to apply.
-    let isSlow: @Sendable (UnsafeRawBufferPointer) -> Bool
+    /// Returns the longest time that an encoded command can take.
+    let longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration
 
     init<Machine>(_ raft: Raft<Machine>) {
         // The calls of a daemon's clients run no generic code, which would take longer than the rest of a call.
@@ -27,7 +27,7 @@ struct EncodedCalls: Sendable {
     private init(erased raft: Raft<AnyStateMachine>) {
         propose = { raft.proposeForClient($0, as: $1, trace: $2, completion: $3) }
         read = { raft.readForClient($0, trace: $1, client: $2, completion: $3) }
-        isSlow = raft.isSlowCommand
+        longestTime = raft.longestTime
     }
 
     private init<Machine>(typed raft: Raft<Machine>) {
@@ -39,7 +39,7 @@ struct EncodedCalls: Sendable {
         read = { guarantee, trace, client, completion in
             raft.read(guarantee, trace: trace, client: client) { completion($0.map { AnyStateMachine($0) }) }
         }
-        isSlow = raft.isSlowCommand
+        longestTime = raft.longestTime
     }
 
     private static func encode<Machine: StateMachine>(

@@ -52,7 +52,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         raft.closeSession(session, trace: trace, completion: completion)
     }
 
-    func isSlow(_ command: [UInt8]) -> Bool { command.withUnsafeBytes { calls.isSlow($0) } }
+    func longestTime(of command: [UInt8]) -> Duration { command.withUnsafeBytes { calls.longestTime($0) } }
 
     func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?) {
         calls.read(guarantee, trace, query.client) { [queries, isStored = raft.isStored] result in

@@ -84,7 +84,7 @@ final class FakeService: ClientService {
         completion(.success(()))
     }
 
-    func isSlow(_ command: [UInt8]) -> Bool { command == Self.slowCommand }
+    func longestTime(of command: [UInt8]) -> Duration { command == Self.slowCommand ? .milliseconds(25) : .zero }
 
     /// Stops answering queries.
     func holdQueries() { state.withLock { $0.heldQueries = [] } }

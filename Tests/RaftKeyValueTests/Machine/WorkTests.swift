@@ -85,20 +85,20 @@ struct WorkTests {
         #expect(store.refusal(of: .put(key: [255], value: [], lease: 1)) == nil)
     }
 
-    @Test("A command is slow if it may visit many keys, whatever the store has")
+    @Test("A command is slow if it may visit many keys or return a value, whatever the store has")
     func slowCommands() throws {
         func isSlow(_ command: KeyValueCommand) throws -> Bool {
-            try command.encoded().withUnsafeBytes { KeyValueMachine.isSlow(encoded: $0) }
+            try command.encoded().withUnsafeBytes { KeyValueMachine.longestTime(ofEncoded: $0) > .zero }
         }
         let nested = KeyValueTransaction(else: [.transaction(.init(then: [.range(RangeRequest(.all, limit: 1))]))])
         let wide = KeyValueTransaction(then: (0..<100).map { .get(key: [$0]) })
         let slow: [KeyValueCommand] = [
             .transaction(nested), .transaction(wide), .delete(DeleteRequest(.all)), .revoke(1),
-            .keepAlive(Array(repeating: 1, count: 100)),
+            .keepAlive(Array(repeating: 1, count: 100)), .compareAndSet(key: [1], expected: [2], new: [3]),
         ]
         let quick: [KeyValueCommand] = [
             .put(key: [1], value: Array(repeating: 1, count: 100_000)), .delete(key: [1]), .keepAlive([1]),
-            .compareAndSet(key: [1], expected: [2], new: [3]), .grant(nil, timeToLive: .seconds(5)),
+            .grant(nil, timeToLive: .seconds(5)),
         ]
         #expect(try slow.allSatisfy(isSlow) && !quick.contains(where: isSlow))
     }
