@@ -183,8 +183,10 @@
                     try stream.send(PBWatch.with { $0.createRequest.key = data("a") })
                     return try stream.replies().map(\.canceled) == [false]
                 }
-                #expect(try (0..<30).count { _ in try isCreated(by: client) } == 25)
-                #expect(try isCreated(by: gateway.connect()))
+                let created = try (0..<30).count { _ in try isCreated(by: client) }
+                let hasRoomForAnother = try isCreated(by: gateway.connect())
+                #expect(created == 25)
+                #expect(hasRoomForAnother)
             }
         }
 

@@ -104,6 +104,19 @@ struct LogTimeTests {
         #expect(counted >= atLeast)
     }
 
+    @Test("The time stands still while entries wait behind many slow commands (K3)")
+    func slowCommands() throws {
+        var leader = try Self.leader()
+        leader.propose(Array(repeating: [1], count: 100))
+        leader.settle([2])
+        var counted: UInt64 = 0
+        for _ in 0..<99 {
+            leader.step(.applied(through: leader.engine.appliedIndex.next))
+            counted += Self.count(&leader, heartbeats: 1)
+        }
+        #expect(counted <= 450)
+    }
+
     /// K3: a leader does not count the time in which it refuses all commands.
     static func skipsOutage(_ options: RaftOptions) throws -> Bool {
         var node = try leader(options)
