@@ -67,9 +67,7 @@
             // The digest reads the row id beside all columns.
             sqlite3_limit(connection.handle, SQLITE_LIMIT_COLUMN, 1999)
             // An index on the text "b" would be corrupt as soon as its table gets a column b.
-            typealias Configure = @convention(c) (OpaquePointer, Int32, Int32, UnsafeMutablePointer<Int32>?) -> Int32
-            let configure = sqliteFunction("sqlite3_db_config", as: Configure.self)
-            _ = configure?(connection.handle, SQLITE_DBCONFIG_DQS_DDL, 0, nil)
+            connection.configure(SQLITE_DBCONFIG_DQS_DDL, isOn: false)
         }
 
         /// Sets the hooks. The one for the write-ahead log also turns SQLite's automatic checkpoints off.
@@ -99,6 +97,16 @@
         }
 
         func records() throws -> [StateRecord] { try RecordTable.read(from: connection) }
+
+        /// Returns a sentence for each pair of tables between which foreign keys are violated.
+        func foreignKeyViolations() throws -> [String] {
+            var counts: [ForeignKeyViolation: Int] = [:]
+            try ForeignKeyViolation.forEach(on: connection) { violation in
+                counts[ForeignKeyViolation(table: violation.table, parent: violation.parent), default: 0] += 1
+                return true
+            }
+            return counts.map { $1 == 1 ? "\($0)" : "\($0), \($1) times" }.sorted()
+        }
 
         // MARK: Batches
 
@@ -137,15 +145,24 @@
         // MARK: Commands
 
         /// Runs `body` in a savepoint of the open transaction. If it throws, it has changed nothing.
-        /// - Parameter isSetup: Whether the caller runs `body` again if a later command rolls the transaction back.
-        func run<Value>(seed: UInt64, wallClock: Duration?, isSetup: Bool, _ body: () throws -> Value) throws -> Value {
+        /// - Parameters:
+        ///   - isSetup: Whether the caller runs `body` again if a later command rolls the transaction back.
+        ///   - checksForeignKeys: If false, they are off. A command, but not a setup, must leave no new violation.
+        func run<Value>(
+            seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool, _ body: () throws -> Value
+        ) throws -> Value {
             try connection.run("SAVEPOINT raft_command")
             // Resets `changes()` and `last_insert_rowid()`.
             try connection.run("DELETE FROM main._raft WHERE 0")
             sqlite3_set_last_insert_rowid(connection.handle, 0)
+            let pause = checksForeignKeys ? nil : try ForeignKeyPause(on: connection, willCheck: !isSetup)
             let inputs = CommandInputs(seed: seed, wallClock: wallClock, on: connection.handle)
             var result = checked(Result { try CommandInputs.$current.withValue(inputs, operation: body) }, inputs)
+            pause?.end()
             if wasRolledBack || wasCommitDenied { throw errorAfterRollback(result, isSetup: isSetup) }
+            if case .success = result, !isSetup, let reason = try pause?.firstNewViolation() {
+                result = .failure(CommandRefused(reason))
+            }
             // SQLite itself resets this only when the transaction ends.
             if mayDeferForeignKeys, try connection.run("PRAGMA defer_foreign_keys") != 0 {
                 try connection.execute("PRAGMA defer_foreign_keys = OFF")

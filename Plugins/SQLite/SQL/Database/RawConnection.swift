@@ -84,6 +84,28 @@
             try withStatement(sql) { try $0.step() ? $0.integer(at: 0) : 0 }
         }
 
+        /// Runs a cached statement with parameters, and returns the first value of each row.
+        func texts(_ sql: String, _ parameters: String...) throws -> [String] {
+            try withStatement(sql) { rows in
+                for (position, text) in zip(Int32(1)..., parameters) { try rows.bind(text, at: position) }
+                var texts: [String] = []
+                while try rows.step() { texts.append(rows.text(at: 0)) }
+                return texts
+            }
+        }
+
+        /// Returns a name for the row id of a table; nil if its columns hide all three.
+        func rowIDName(of table: String) throws -> String? {
+            let columns = try texts("SELECT lower(name) FROM pragma_table_xinfo(?1)", table)
+            return ["_rowid_", "rowid", "oid"].first { !columns.contains($0) }
+        }
+
+        /// Sets an option of `sqlite3_db_config`. If that changes it, SQLite compiles all statements again.
+        func configure(_ option: Int32, isOn: Bool) {
+            typealias Configure = @convention(c) (OpaquePointer, Int32, Int32, UnsafeMutablePointer<Int32>?) -> Int32
+            _ = sqliteFunction("sqlite3_db_config", as: Configure.self)?(handle, option, isOn ? 1 : 0, nil)
+        }
+
         /// Begins a read transaction on the last commit. `BEGIN` alone would wait for the first statement.
         func pinLastCommit() throws {
             try run("BEGIN")
@@ -103,6 +125,11 @@
             if ownsHandle { sqlite3_close_v2(handle) }
             ownsHandle = false
         }
+    }
+
+    extension String {
+        /// The text in quotes, as the name of a table or a column.
+        var asSQLName: String { "\"" + unicodeScalars.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\"" }
     }
 
     /// A prepared statement. Parameters count from 1, and columns from 0.

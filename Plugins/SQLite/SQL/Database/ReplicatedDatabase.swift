@@ -140,32 +140,38 @@
         /// - Parameters:
         ///   - index: The command's entry, which seeds `random()` and `randomblob()`.
         ///   - wallClock: The time since 1970 that `'now'` means. If it is nil, a command that needs it is refused.
+        ///   - checksForeignKeys: If false, foreign keys are off while `body` runs, and the command is refused if it
+        ///     leaves a new violation. All tables with foreign keys are read twice for that.
         ///   - body: Runs the statements. It throws errors of SQLite as ``SQLiteFailure``.
         /// - Throws: an error that `apply` must pass on: `CommandRefused` for an error of SQLite that every node gets,
         ///   `StorageError` for others, `TransactionLost`, or the error of `body`.
-        public func runCommand<Value>(at index: LogIndex, wallClock: Duration?, _ body: (Connection) throws -> Value)
-            throws
-            -> Value
-        {
-            try run(seed: index.rawValue, wallClock: wallClock, isSetup: false, body)
+        public func runCommand<Value>(
+            at index: LogIndex, wallClock: Duration?, checksForeignKeys: Bool = true,
+            _ body: (Connection) throws -> Value
+        ) throws -> Value {
+            try run(
+                seed: index.rawValue, wallClock: wallClock, isSetup: false, checksForeignKeys: checksForeignKeys, body)
         }
 
-        /// Runs a change that is not a command, such as a migration, like ``runCommand(at:wallClock:_:)``.
+        /// Runs a change that is not a command, such as a migration, like a command. It may leave violations of foreign
+        /// keys if these are off.
         ///
         /// A later command that throws may undo it, so check after each error whether it must run again.
-        public func runSetup(step: Int, _ body: (Connection) throws -> Void) throws {
-            try run(seed: ~UInt64(truncatingIfNeeded: step), wallClock: nil, isSetup: true, body)
+        public func runSetup(step: Int, checksForeignKeys: Bool = true, _ body: (Connection) throws -> Void) throws {
+            let seed = ~UInt64(truncatingIfNeeded: step)
+            try run(seed: seed, wallClock: nil, isSetup: true, checksForeignKeys: checksForeignKeys, body)
         }
 
-        private func run<Value>(seed: UInt64, wallClock: Duration?, isSetup: Bool, _ body: (Connection) throws -> Value)
-            throws -> Value
-        {
+        private func run<Value>(
+            seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool,
+            _ body: (Connection) throws -> Value
+        ) throws -> Value {
             try use { writing in
                 try beginIfNeeded(writing)
                 do {
-                    return try writing.writer.run(seed: seed, wallClock: wallClock, isSetup: isSetup) {
-                        try body(writing.connection)
-                    }
+                    return try writing.writer.run(
+                        seed: seed, wallClock: wallClock, isSetup: isSetup, checksForeignKeys: checksForeignKeys
+                    ) { try body(writing.connection) }
                 } catch {
                     writing.connection.forgetSchema()
                     throw error
@@ -186,6 +192,9 @@
         public func inspect<Value>(_ body: (Connection) throws -> Value) throws -> Value {
             try use { try body($0.connection) }
         }
+
+        /// Returns a sentence for each pair of tables between which foreign keys are violated. Reads all child tables.
+        public func foreignKeyViolations() throws -> [String] { try use { try $0.writer.foreignKeyViolations() } }
 
         public func commit(_ changes: [StateRecord]) throws {
             try use { writing in
