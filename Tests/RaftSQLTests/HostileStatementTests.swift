@@ -6,12 +6,6 @@
 
     @_spi(SQLiteStore) @testable import RaftSQL
 
-    extension Bench {
-        fileprivate func reason(_ sql: String, commits: Bool = true) throws -> String {
-            try refusal { try execute(SQLStatement(sql), commits: commits) }
-        }
-    }
-
     @Suite("Statements that could halt, crash or split the members of the state machine sql")
     struct HostileStatementTests {
         @Test(
@@ -92,6 +86,46 @@
             #expect(try bench.reason(columns.joined()).hasPrefix("statement 10: the generated columns"))
         }
 
+        @Test("Lists and values over which SQLite recurses without a limit do not overflow the stack")
+        func recursion() throws {
+            let bench = try Bench(
+                "CREATE TABLE t (a); CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('a')")
+            func repeated(_ text: String, _ count: Int) -> String {
+                "replace(hex(zeroblob(\(count))), '00', '\(text)')"
+            }
+            let rows = "VALUES " + String(repeating: "(1),", count: 25_000) + "(sum(1) OVER ())"
+            let path = "json_set('{}', '$' || \(repeated(".a", 200_000)), 1)"
+            for sql in [
+                "SELECT count(*) FROM (\(rows))", "SELECT length(\(path))",
+                "SELECT count(*) FROM f('a' || \(repeated(" NOT b", 200_000)))",
+            ] {
+                // Later versions of SQLite refuse some of them.
+                #expect(try bench.reason(sql) == refusal { try bench.rows(SQLStatement(sql)) })
+            }
+            // A copy computes generated columns.
+            _ = try bench.reason("CREATE TABLE g (a, b AS (\(path)) NOT NULL); INSERT INTO g VALUES (1)")
+            _ = try bytes { try bench.machine.snapshot()?.write(to: $0) }
+        }
+
+        @Test(
+            "A table or a view cannot hide a built-in name, not even for a moment",
+            arguments: [
+                "CREATE TABLE json_each (a); DROP TABLE json_each", "CREATE VIEW Pragma_table_list AS SELECT 1",
+                "ALTER TABLE t RENAME TO 'JSON_TREE'", "CREATE VIRTUAL TABLE pragma_table_xinfo USING fts5(a)",
+            ])
+        func builtInNames(sql: String) throws {
+            #expect(try Bench("CREATE TABLE t (a)").reason(sql).contains("SQLite has a function of that name"))
+        }
+
+        @Test("A column named _rowid_ does not hide row ids from the digest")
+        func hiddenRowID() throws {
+            let digests = try [1, 2].map { id in
+                let bench = try Bench("CREATE TABLE t (_rowid_); INSERT INTO t (rowid) VALUES (\(id))")
+                return try bytes { try bench.machine.snapshot()?.writeForDigest(to: $0) }
+            }
+            #expect(digests[0] != digests[1])
+        }
+
         @Test("Views count with each use, also if they are created later or stand in a trigger")
         func views() throws {
             let views = (1...9).map { "CREATE VIEW v\($0) AS SELECT 1 FROM v\($0 - 1), main.v\($0 - 1) b LIMIT 1;" }
@@ -118,7 +152,8 @@
         @Test(
             "A command cannot hide the violated foreign key of the next one in its batch",
             arguments: [
-                ("DROP INDEX pk; DROP TABLE p; CREATE TABLE p (k UNIQUE)", "1"), ("SELECT 1", "'01'"),
+                ("PRAGMA foreign_keys = ON; DROP INDEX pk; DROP TABLE p; CREATE TABLE p (k UNIQUE)", "1"),
+                ("SELECT 1", "'01'"),
             ])
         func deferredKeys(change: String, parent: String) throws {
             let bench = try Bench(

@@ -47,6 +47,19 @@
         }
 
         func rows(_ query: SQLStatement) throws -> [[SQLValue]] { try machine.answer([query]).flatMap(\.rows) }
+
+        /// Returns the reason for which a command is refused; an empty text if it succeeds.
+        func reason(_ sql: String, commits: Bool = true) throws -> String {
+            try refusal { try execute(SQLStatement(sql), commits: commits) }
+        }
+    }
+
+    func bytes(_ write: (SnapshotSink) throws -> Void) throws -> [UInt8] {
+        var bytes: [UInt8] = []
+        let sink = SnapshotSink { bytes += $0 }
+        try write(sink)
+        try sink.flush()
+        return bytes
     }
 
     /// Returns the reason for which `body` is refused; an empty text if it succeeds.
@@ -115,15 +128,16 @@
                 "VACUUM INTO 'x'": "VACUUM is not",
                 "ANALYZE": "statistics", "CREATE TEMP TABLE x (a)": "temporary", "CREATE TABLE temp.x (a)": "temporary",
                 "CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END": "temporary",
-                "CREATE VIRTUAL TABLE x USING fts5(a)": "virtual tables", "SELECT * FROM dbstat": "dbstat",
+                "CREATE VIRTUAL TABLE x USING fts4(a)": "module fts4", "SELECT * FROM dbstat": "dbstat",
                 "SELECT datetime('now', 'utc')": "time zones", "SELECT datetime('now', a) FROM t": "time zones",
                 "DELETE FROM _raft": "framework", "DROP TABLE \u{FEFF}_RAFT": "framework",
                 "CREATE TABLE x (a REFERENCES [_raft] (none))": "framework",
                 "ALTER TABLE t RENAME TO '_raft_sqlite'": "framework",
                 "CREATE TABLE x AS SELECT rootpage FROM sqlite_master": "own table",
-                "UPDATE sqlite_sequence SET seq = 5": "own table", "EXPLAIN SELECT * FROM t": "EXPLAIN",
+                "UPDATE sqlite_sequence SET rowid = 9223372036854775807": "at random",
+                "EXPLAIN SELECT * FROM t": "EXPLAIN",
                 "PRAGMA page_count": "PRAGMA page_count", "SELECT * FROM pragma_page_count": "PRAGMA page_count",
-                "PRAGMA Foreign_Keys = OFF": "PRAGMA foreign_keys", "PRAGMA table_list": "only in a query",
+                "PRAGMA Foreign_Keys = maybe": "PRAGMA foreign_keys", "PRAGMA table_list": "only in a query",
                 "SELECT sin(1)": "only in a query", "SELECT load_extension('x')": "load_extension()",
                 "INSERT INTO d DEFAULT VALUES": "sqlite_version()", "SELECT 1\0; DELETE FROM t": "zero byte",
                 "CREATE TABLE x AS SELECT a, a, a, a, a, a, a FROM t": "at random",
@@ -163,7 +177,7 @@
             ] {
                 #expect(try refusal { try bench.rows(SQLStatement(sql)) }.contains("must not write"), "\(sql)")
             }
-            for sql in ["COMMIT", "SELECT * FROM _raft", "PRAGMA cache_size = 1", "SELECT date('now', 'localtime')"] {
+            for sql in ["COMMIT", "PRAGMA cache_size = 1", "SELECT date('now', 'localtime')"] {
                 #expect(try refusal { try bench.rows(SQLStatement(sql)) } != "", "\(sql)")
             }
             #expect(try bench.rows("SELECT rootpage FROM sqlite_schema WHERE name = 't'") == [[.null]])

@@ -57,7 +57,11 @@
         func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
             try queue.read { db in
                 let version = try Int.fetchOne(db.cachedStatement(sql: "PRAGMA schema_version"))
-                if version != schemaVersion { db.clearSchemaCache() }
+                if version != schemaVersion {
+                    db.clearSchemaCache()
+                    // Only a read of a table makes SQLite load a changed schema. Compiling alone uses the old one.
+                    try db.execute(sql: "SELECT 1 FROM sqlite_master WHERE 0")
+                }
                 schemaVersion = version
                 return try body(db)
             }

@@ -15,7 +15,8 @@ struct RunSQLCommand: AsyncParsableCommand {
         commandName: "sql", abstract: "Runs SQL statements as one transaction, and prints their rows.",
         discussion: """
             The cluster must run the state machine sql. Statements that only read are a query. Others are a command, \
-            which is applied exactly once. If a statement fails, nothing is changed, and the exit code is 4.
+            which is applied exactly once. If a statement fails, nothing is changed, and the exit code is 4. \
+            Scripts with BEGIN, COMMIT and PRAGMA foreign_keys work unchanged, such as dumps and migrations.
 
                 raftctl sql 'INSERT INTO user VALUES (?, ?)' Ada 36
 
@@ -151,6 +152,9 @@ struct RunSQLCommand: AsyncParsableCommand {
 
         private static func failure(_ error: RaftError, isChange: Bool) -> Failure {
             if let refusal = error.refusal(as: SQLError.self) { return Failure(.refused, "\(refusal)") }
+            if error.code == .tooLarge, error.outcome == .rejected {
+                return Failure(.refused, "\(error.message); to load a whole database, give its file to raftd restore")
+            }
             guard error.code == .wrongMachine else { return Failure(error, isChange: isChange) }
             return Failure(.refused, "\(error.message): raftctl sql needs nodes with machine.module: sql")
         }

@@ -24,7 +24,8 @@
         private var mayCommit = false
         private var wasCommitDenied = false
         private var wasRolledBack = false
-        private var deferredKeys = DeferredKeys()
+        /// The schema after the last command; nil if changes were undone since.
+        private var schema: SchemaFacts?
 
         /// Takes over the hooks of a connection, until `close`.
         init(_ handle: OpaquePointer, at path: String, mayDeferForeignKeys: Bool) {
@@ -125,7 +126,7 @@
         }
 
         func rollback() {
-            deferredKeys = DeferredKeys()
+            schema = nil
             if isInTransaction { _ = try? connection.run("ROLLBACK") }
         }
 
@@ -151,33 +152,52 @@
         func run<Value>(
             seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool, _ body: () throws -> Value
         ) throws -> Value {
+            if schema?.hasRTree != false { try SchemaFacts.reconnectVirtualTables(on: connection) }
             try connection.run("SAVEPOINT raft_command")
             // Resets `changes()` and `last_insert_rowid()`.
             try connection.run("DELETE FROM main._raft WHERE 0")
             sqlite3_set_last_insert_rowid(connection.handle, 0)
-            let pause = checksForeignKeys ? nil : try ForeignKeyPause(on: connection, willCheck: !isSetup)
             let inputs = CommandInputs(seed: seed, wallClock: wallClock, on: connection.handle)
-            var result = checked(Result { try CommandInputs.$current.withValue(inputs, operation: body) }, inputs)
+            var pause: ForeignKeyPause?
+            let outcome = Result {
+                if !checksForeignKeys { pause = try ForeignKeyPause(on: connection, willCheck: !isSetup) }
+                return try CommandInputs.$current.withValue(inputs, operation: body)
+            }
+            var result = checked(outcome, inputs)
             pause?.end()
             if wasRolledBack || wasCommitDenied { throw errorAfterRollback(result, isSetup: isSetup) }
-            if case .success = result, !isSetup, let reason = try pause?.firstNewViolation() {
-                result = .failure(CommandRefused(reason))
-            }
             // SQLite itself resets this only when the transaction ends.
             if mayDeferForeignKeys, try connection.run("PRAGMA defer_foreign_keys") != 0 {
                 try connection.execute("PRAGMA defer_foreign_keys = OFF")
             }
-            if case .success = result, try deferredKeys.isCountNegative(on: connection) {
-                result = .failure(CommandRefused(DeferredKeys.miscounted))
+            if case .success = result, let reason = try obstacle(after: isSetup ? nil : pause) {
+                result = .failure(CommandRefused(reason))
             }
             switch result {
             case .success: hasCommands = hasCommands || !isSetup
             case .failure:
-                deferredKeys = DeferredKeys()
+                schema = nil
                 try connection.run("ROLLBACK TO raft_command")
             }
             try connection.run("RELEASE raft_command")
             return try result.get()
+        }
+
+        /// Returns the reason to undo a command that has succeeded; nil if it can stay.
+        private func obstacle(after pause: ForeignKeyPause?) throws -> String? {
+            do {
+                if let reason = try pause?.firstNewViolation() { return reason }
+            } catch let failure as SQLiteFailure where failure.isRefusal {
+                return failure.description
+            }
+            let version = try connection.run("PRAGMA schema_version")
+            if version != schema?.version {
+                if let reason = try SchemaFacts.hiddenName(on: connection) { return reason }
+                schema = try SchemaFacts(version: version, on: connection)
+            } else if schema?.defersKeys == false {
+                return nil
+            }
+            return try DeferredKeys.isCountNegative(on: connection) ? DeferredKeys.miscounted : nil
         }
 
         /// Returns the outcome of a command as if it had a transaction of its own.

@@ -69,7 +69,10 @@
         }
 
         private func use(_ body: (RawConnection) throws -> Void) throws {
-            try withStorageErrors(at: path) { try connection.withLock { try body($0) } }
+            try withStorageErrors(at: path) {
+                // SQLite compiles the views and generated columns of clients here too.
+                try connection.withLock { connection in try DeepStack().run { try body(connection) } }
+            }
         }
 
         private func checkIsOpen() throws {
@@ -102,22 +105,17 @@
 
         /// Returns a query that reads the stored columns from the table's own tree, which needs no sorting.
         private func scan(of table: String, hasRowIDs: Bool, on connection: RawConnection) throws -> String {
-            func quoted(_ name: String) -> String {
-                "\"" + name.unicodeScalars.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\""
-            }
             func names(_ sql: String) throws -> String {
-                try connection.withStatement(sql) { rows in
-                    try rows.bind(table, at: 1)
-                    var names: [String] = []
-                    while try rows.step() { names.append(quoted(rows.text(at: 0))) }
-                    return names.joined(separator: ", ")
-                }
+                try connection.texts(sql, table).map(\.asSQLName).joined(separator: ", ")
             }
             // Columns that are computed at each read may need functions that this connection does not have.
             let columns = try names("SELECT name FROM pragma_table_xinfo(?1) WHERE hidden <> 2 ORDER BY cid")
-            if hasRowIDs { return "SELECT _rowid_, \(columns) FROM \(quoted(table)) NOT INDEXED" }
+            if hasRowIDs {
+                let rowID = try connection.rowIDName(of: table) ?? "NULL"
+                return "SELECT \(rowID), \(columns) FROM \(table.asSQLName) NOT INDEXED"
+            }
             let key = try names("SELECT name FROM pragma_index_list(?1) WHERE origin = 'pk'")
-            return "SELECT \(columns) FROM \(quoted(table)) INDEXED BY \(key)"
+            return "SELECT \(columns) FROM \(table.asSQLName) INDEXED BY \(key)"
         }
 
         /// Writes each value with its type and its length, and then a zero.

@@ -5,11 +5,8 @@
     ///
     /// The count belongs to the transaction. It falls below zero if a new parent matches rows that were not counted:
     /// old orphans, or keys of another type. It would then hide a violation by the next command of the same batch.
-    struct DeferredKeys {
+    enum DeferredKeys {
         static let miscounted = "SQLite has miscounted deferred FOREIGN KEY constraints: insert the parent rows first"
-
-        /// The version of the schema after the last command, and whether that schema may have deferred keys.
-        private var schema: (version: Int64, defers: Bool)?
 
         static func setUp(_ connection: RawConnection) throws {
             try connection.execute(
@@ -26,17 +23,10 @@
         }
 
         /// Returns whether the count is below zero. If it is, the caller must undo the command.
-        mutating func isCountNegative(on connection: RawConnection) throws -> Bool {
-            let version = try connection.run("PRAGMA schema_version")
-            if schema?.version != version {
-                let search = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND instr(lower(sql), 'deferred')"
-                schema = (version, try connection.run(search) != 0)
-            } else if schema?.defers == false {
-                return false
-            }
+        static func isCountNegative(on connection: RawConnection) throws -> Bool {
             // SQLite tells only whether the count is above zero. So this adds one violation, and removes it again.
             try connection.run("INSERT INTO temp._raft_probe VALUES (1, 2)")
-            let isNegative = !Self.areViolated(on: connection)
+            let isNegative = !areViolated(on: connection)
             try connection.run("DELETE FROM temp._raft_probe")
             return isNegative
         }

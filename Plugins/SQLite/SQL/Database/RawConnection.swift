@@ -107,9 +107,11 @@
         }
 
         /// Begins a read transaction on the last commit. `BEGIN` alone would wait for the first statement.
+        ///
+        /// It reads a table, because only that makes SQLite load a changed schema. Compiling alone uses the old one.
         func pinLastCommit() throws {
             try run("BEGIN")
-            try run("PRAGMA schema_version")
+            try run("SELECT 1 FROM sqlite_master WHERE 0")
         }
 
         public func read<Value>(_ body: (RawConnection) throws -> Value) throws -> Value {

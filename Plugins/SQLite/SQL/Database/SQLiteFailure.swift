@@ -30,13 +30,17 @@
         /// Whether the error depends only on the statement and the state, so that every node gets it (rule C7).
         public var isRefusal: Bool {
             [SQLITE_ERROR, SQLITE_CONSTRAINT, SQLITE_MISMATCH, SQLITE_TOOBIG, SQLITE_RANGE, SQLITE_AUTH]
-                .contains(code & 0xff)
+                .contains(code & 0xff) || isFromVirtualTable
         }
+
+        /// Whether a virtual table has refused a statement: R-Tree a write during a read of the same table, or FTS5 a
+        /// row that does not match its index. Their codes would otherwise mean a lock or a damaged file.
+        private var isFromVirtualTable: Bool { code == SQLITE_LOCKED | 2 << 8 || code == SQLITE_CORRUPT | 1 << 8 }
 
         /// Whether the error comes from this node's disk or memory.
         var isLocal: Bool {
             [SQLITE_FULL, SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_NOMEM, SQLITE_CORRUPT, SQLITE_BUSY].contains(
-                code & 0xff)
+                code & 0xff) && !isFromVirtualTable
         }
 
         /// Whether SQLite could not open a file, and has lost the cause: it tries to read a file that it could not

@@ -19,8 +19,8 @@
             var open: Set<Int> = []
             var used: Set<Int> = []
 
-            init(_ sql: UnsafePointer<CChar>, isOneStatement: Bool) {
-                parts = StatementOutline(sql, isOneStatement: isOneStatement).parts
+            init(_ outline: StatementOutline) {
+                parts = outline.parts
                 for number in parts.indices.dropFirst() { numbers[parts[number].name, default: []].append(number) }
             }
         }
@@ -29,9 +29,9 @@
         private var views: [[UInt8]: [Text]]?
         private var (size, selects) = (0, 0)
 
-        /// Throws an ``SQLError`` if the first statement of `sql` is too large to compile.
-        mutating func check(_ sql: UnsafePointer<CChar>, on connection: RawConnection) throws {
-            try check(Text(sql, isOneStatement: true), on: connection)
+        /// Throws an ``SQLError`` if a statement is too large to compile.
+        mutating func check(_ statement: StatementOutline, on connection: RawConnection) throws {
+            try check(Text(statement), on: connection)
         }
 
         /// Checks all tables, views and triggers. A statement can make SQLite compile them without naming them.
@@ -100,7 +100,7 @@
                 try rows.bind(type, at: 1)
                 var texts: [(name: [UInt8], text: Text)] = []
                 while try rows.step() {
-                    let text = rows.text(at: 1).withCString { Text($0, isOneStatement: false) }
+                    let text = rows.text(at: 1).withCString { Text(StatementOutline($0, isOneStatement: false)) }
                     texts.append((StatementOutline.key(rows.bytes(at: 0)), text))
                 }
                 return texts

@@ -26,10 +26,14 @@
         /// The call that is running.
         private struct Call {
             var findings = StatementRules.Findings()
+            var frame = Frame()
+            /// The factor by which the command has raised its limits of steps and written bytes.
+            var limitFactor = 1
             var steps = 0
             var resultBytes = 0
             var writtenBytes = 0
             var statements = 0
+            /// The calls of the progress handler; for a command, those during the present statement.
             var progressCalls = 0
             /// Whether a statement has stored a schema that SQLite cannot read.
             var brokeSchema = false
@@ -42,6 +46,10 @@
         private let writtenRows: WrittenRows
         private var cache = StatementCache()
         private var expansion = Expansion()
+        private let stack = DeepStack()
+        /// The virtual tables from before the statement that runs.
+        private var virtualTables = VirtualTables()
+        private var knowsVirtualTables = false
         /// The version of the schema at the last read.
         private var schemaVersion: Int64?
         /// The virtual tables that were removed from the connection.
@@ -60,14 +68,20 @@
             // One match is one step, and its time is the product of the lengths of the text and the pattern.
             sqlite3_limit(handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 500)
             try dropModules()
+            // A query only shows this setting.
+            try raw.execute("PRAGMA foreign_keys = ON")
             if !isReadOnly { try prepareForCommands() }
             sqlite3_set_authorizer(
                 handle,
-                { connection, action, first, second, _, _ in
+                { connection, code, first, second, schema, _ in
                     let connection = hooked(connection)
                     guard connection.isGuarding else { return SQLITE_OK }
-                    let names = (first.map { String(cString: $0) } ?? "", second.map { String(cString: $0) } ?? "")
-                    return connection.rules.authorize(action, names: names, &connection.call.findings)
+                    let action = StatementRules.Action(
+                        code: code, first: first.map { String(cString: $0) } ?? "",
+                        second: second.map { String(cString: $0) },
+                        isOnMain: schema.map { sqlite3_stricmp($0, "main") == 0 } ?? true)
+                    return connection.rules.authorize(
+                        action, among: connection.virtualTables, &connection.call.findings)
                 }, pointer)
         }
 
@@ -82,7 +96,18 @@
                 return try body(self)
             }
         }
-        func forgetSchema() { (cache, expansion) = (StatementCache(), Expansion()) }
+
+        func forgetSchema() {
+            cache = StatementCache()
+            expansion = Expansion()
+            knowsVirtualTables = false
+        }
+
+        private func loadVirtualTables() throws {
+            guard !knowsVirtualTables else { return }
+            virtualTables = try VirtualTables(on: raw)
+            knowsVirtualTables = true
+        }
 
         func close() {
             forgetSchema()
@@ -97,7 +122,7 @@
             droppedModules = try raw.withStatement("PRAGMA module_list") { rows in
                 var names: [String] = []
                 while try rows.step() { names.append(rows.text(at: 0)) }
-                return names.filter { !StatementRules.virtualTables.contains($0) }
+                return names.filter { !(SchemaFacts.jsonTables + VirtualTables.modules).contains($0) }
             }
             for name in droppedModules { sqlite3_create_module(handle, name, nil, nil) }
         }
@@ -105,6 +130,8 @@
         private func prepareForCommands() throws {
             // Some statements take one step more once the temporary database is open, so it is always open.
             try raw.execute("PRAGMA recursive_triggers = OFF; SELECT 1 FROM sqlite_temp_master")
+            // Only their modules can write to shadow tables then.
+            raw.configure(SQLITE_DBCONFIG_DEFENSIVE, isOn: true)
             try LocalTime.refuse(on: raw)
             // The authorizer does not see the default of a column, so forbidden functions are also replaced.
             let functions = try raw.withStatement("PRAGMA function_list") { rows in
@@ -138,16 +165,23 @@
         /// Runs statements in the open transaction. The caller undoes their changes if this throws.
         /// - Throws: ``SQLError`` if every member gets that error; otherwise `SQLiteFailure` or `StorageError`.
         func run(_ statements: [SQLStatement]) throws -> [SQLResult] {
+            try stack.run { try runWithinLimits(statements) }
+        }
+
+        private func runWithinLimits(_ statements: [SQLStatement]) throws -> [SQLResult] {
             call = Call(deadline: rules.isQuery ? .now + limits.queryTime : nil)
-            // For a command, the handler runs only when one statement alone is over the limit. Smaller intervals would
+            // For a command, the handler runs only when one statement alone reaches the limit. Smaller intervals would
             // also count the statements with which SQLite reads its schema, and members do that at different times.
             sqlite3_progress_handler(
-                handle, rules.isQuery ? 50 : limits.commandSteps, { hooked($0).mustStop() ? 1 : 0 }, pointer)
+                handle, rules.isQuery ? 50 : limits.commandSteps, { hooked($0).handleProgress() ? 1 : 0 }, pointer)
             let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
             defer {
+                call.frame.abandon()
                 sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, length)
                 sqlite3_progress_handler(handle, 0, nil, nil)
             }
+            try loadVirtualTables()
+            if !rules.isQuery { virtualTables.forgetSteps(on: raw) }
             var results: [SQLResult] = []
             do {
                 try LocalTime.$isRefused.withValue(true) {
@@ -158,30 +192,53 @@
                 if call.statements > 1 || statements.count > 1 { error.statement = max(1, call.statements) }
                 throw error
             }
+            if !rules.isQuery, !virtualTables.isEmpty { try flushVirtualTables() }
+            try changeFrame { try $0.finish() }
             if DeferredKeys.areViolated(on: raw) { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
             return results
+        }
+
+        /// Makes FTS5 store what it has in memory, so that its errors are judged as those of a statement.
+        private func flushVirtualTables() throws {
+            call.findings = StatementRules.Findings()
+            errno = 0
+            guard sqlite3_exec(handle, "SAVEPOINT raft_flush; RELEASE raft_flush", nil, nil, nil) == SQLITE_OK else {
+                throw lastError()
+            }
         }
 
         /// Runs each statement in the text. A later one may use a table that an earlier one creates.
         private func run(_ statement: SQLStatement, into results: inout [SQLResult]) throws {
             var positional = statement.parameters[...]
             if let prepared = cache[statement.sql] {
-                beginStatement()
-                results.append(try run(prepared, &positional, named: statement.named))
+                try beginStatement()
+                try run(prepared, &positional, named: statement.named, into: &results)
             } else {
+                guard !statement.sql.utf8.contains(0) else {
+                    call.statements += 1
+                    throw SQLError(.invalid, "the text has a zero byte: use a parameter")
+                }
                 try statement.sql.withCString { start in
                     var rest = start
                     repeat {
                         let isFirst = rest == start
-                        beginStatement()
-                        if isFirst { try rules.check(text: statement.sql) }
-                        guard let prepared = try prepare(&rest) else {
+                        try beginStatement()
+                        let outline = StatementOutline(rest, isOneStatement: true)
+                        if !rules.isQuery, StatementRules.restoresStatistics(outline) {
+                            try expansion.check(outline, on: raw)
+                            rest += outline.length
+                            continue
+                        }
+                        guard let prepared = try prepare(&rest, outline) else {
                             call.statements -= 1
                             break
                         }
-                        let isReusable = !call.findings.changesSchema && !call.findings.usesPragma
+                        let found = call.findings
+                        let isReusable =
+                            !found.changesSchema && !found.usesPragma && found.frame == nil
+                            && !call.frame.areForeignKeysOff
                         if isFirst, rest.pointee == 0, isReusable { cache[statement.sql] = prepared }
-                        results.append(try run(prepared, &positional, named: statement.named))
+                        try run(prepared, &positional, named: statement.named, into: &results)
                     } while rest.pointee != 0
                 }
             }
@@ -191,47 +248,111 @@
             }
         }
 
-        private func beginStatement() {
+        private func beginStatement() throws {
             call.statements += 1
             call.findings = StatementRules.Findings()
+            try loadVirtualTables()
         }
 
         /// Compiles the first statement of `text`, and moves `text` behind it. Returns nil if there is none.
-        private func prepare(_ text: inout UnsafePointer<CChar>) throws -> PreparedStatement? {
-            var (compiled, tail): (OpaquePointer?, UnsafePointer<CChar>?)
-            try expansion.check(text, on: raw)
-            isGuarding = true
-            defer { isGuarding = false }
-            guard sqlite3_prepare_v2(handle, text, -1, &compiled, &tail) == SQLITE_OK else { throw lastError() }
-            guard let compiled, let tail else { return nil }
+        private func prepare(_ text: inout UnsafePointer<CChar>, _ outline: StatementOutline) throws
+            -> PreparedStatement?
+        {
+            if rules.isQuery, StatementRules.writes(outline) {
+                throw SQLError(.notReadOnly, StatementRules.queryWrites)
+            }
+            try expansion.check(outline, on: raw)
+            call.findings.isPragma = outline.begins(with: "pragma")
+            try checkNames(of: outline, in: text)
+            guard let (prepared, tail) = try compile(text) else { return nil }
+            guard tail - text <= outline.length else { throw SQLError(.invalid, "a semicolon is in the wrong place") }
             text = tail
-            let prepared = PreparedStatement(compiled)
-            let explains = sqlite3_stmt_isexplain(compiled)
+            let explains = sqlite3_stmt_isexplain(prepared.handle)
             if explains == 1 || explains == 2 && !rules.isQuery { throw SQLError(.notAllowed, StatementRules.explain) }
-            if rules.isQuery, explains == 0, sqlite3_stmt_readonly(compiled) == 0 || call.findings.changesSchema {
-                throw SQLError(.notReadOnly, "a query must not write: send the statement as a command")
+            // The authorizer has decided about a pragma. SQLite thinks that some write although they only read.
+            if rules.isQuery, explains == 0, !call.findings.isPragma,
+                sqlite3_stmt_readonly(prepared.handle) == 0 || call.findings.changesSchema
+            {
+                throw SQLError(.notReadOnly, StatementRules.queryWrites)
             }
             // A cached statement would take some steps before it notices that the schema has changed.
             if call.findings.changesSchema { forgetSchema() }
             return prepared
         }
 
+        private func compile(_ text: UnsafePointer<CChar>) throws -> (PreparedStatement, tail: UnsafePointer<CChar>)? {
+            var (compiled, tail): (OpaquePointer?, UnsafePointer<CChar>?)
+            isGuarding = true
+            defer { isGuarding = false }
+            guard sqlite3_prepare_v2(handle, text, -1, &compiled, &tail) == SQLITE_OK else { throw lastError() }
+            guard let compiled, let tail else { return nil }
+            return (PreparedStatement(compiled), tail)
+        }
+
+        /// Refuses a statement that uses a reserved name. The same text may be a value.
+        ///
+        /// SQLite's parser tells which it is: a blob can stand wherever a value can, but never for a name.
+        private func checkNames(of outline: StatementOutline, in text: UnsafePointer<CChar>) throws {
+            let reserved = outline.names.compactMap { name in rules.obstacle(toName: name.key).map { (name, $0) } }
+            guard let (_, reason) = reserved.first(where: { !$0.0.isText }) ?? reserved.first else { return }
+            // The arguments of a module can be anything.
+            guard reserved.allSatisfy(\.0.isText), !outline.begins(with: "create", "virtual") else {
+                throw SQLError(.notAllowed, reason)
+            }
+            var trial = [CChar](UnsafeBufferPointer(start: text, count: outline.length))
+            trial.append(0)
+            for (name, _) in reserved {
+                let blob = " x'' ".utf8.map { CChar($0) }
+                trial.replaceSubrange(name.range, with: blob + repeatElement(32, count: name.range.count - blob.count))
+            }
+            let findings = call.findings
+            do {
+                _ = try compile(trial)
+            } catch let error as SQLError where error.message.hasPrefix(#"near "x''""#) {
+                throw SQLError(.notAllowed, reason)
+            }
+            call.findings = findings
+        }
+
         private func run(
-            _ prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue]
-        ) throws -> SQLResult {
+            _ prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue],
+            into results: inout [SQLResult]
+        ) throws {
+            let found = call.findings
+            if let factor = found.limitFactor {
+                call.limitFactor = factor
+                return
+            }
+            if let statement = found.frame {
+                return try changeFrame { try $0.run(statement, on: rules.isQuery ? nil : raw) }
+            }
+            if found.changesSchema, !rules.isQuery {
+                try changeFrame { try $0.pauseForeignKeys(before: found, on: raw) }
+            }
             let earlierChanges = sqlite3_total_changes64(handle)
-            let hiding = try hidingColumns()
+            let before = found.changesSchema && !rules.isQuery ? try schema(before: found) : nil
             var result = try rows(of: prepared, &positional, named: named)
-            if call.findings.changesSchema, !rules.isQuery {
-                guard try hidingColumns().allSatisfy(hiding.contains) else {
-                    throw SQLError(.notAllowed, StatementRules.hidingColumn)
-                }
-                try checkSchema()
+            if let before {
+                try checkSchema(after: found, before)
             } else if sqlite3_total_changes64(handle) != earlierChanges {
                 result.changes = Int(sqlite3_changes64(handle))
             }
             result.lastRowID = sqlite3_last_insert_rowid(handle)
-            return result
+            // A result for each row of a dump would be too much.
+            if call.frame.isOpen, result.columns.isEmpty, let last = results.last, last.columns.isEmpty {
+                result.changes += last.changes
+                results.removeLast()
+            } else {
+                try count(bytes: 16)
+            }
+            results.append(result)
+        }
+
+        /// Lends out the frame. It runs statements, during which SQLite's hooks use `call`.
+        private func changeFrame(_ body: (inout Frame) throws -> Void) rethrows {
+            var frame = call.frame
+            defer { call.frame = frame }
+            try body(&frame)
         }
 
         private func rows(
@@ -246,6 +367,7 @@
             var result = SQLResult()
             // A step may compile the statement again.
             call.findings.writes = 0
+            if !rules.isQuery { call.progressCalls = 0 }
             while true {
                 errno = 0
                 let code = sqlite3_step(prepared.handle)
@@ -257,7 +379,7 @@
                     if !rules.isQuery, result.columns.contains(where: StatementRules.isRandom) {
                         throw SQLError(.notAllowed, StatementRules.randomNames)
                     }
-                    try count(bytes: result.columns.reduce(16) { $0 + 8 + $1.utf8.count })
+                    try count(bytes: result.columns.reduce(0) { $0 + 8 + $1.utf8.count })
                 }
                 guard code == SQLITE_ROW else { break }
                 var row: [SQLValue] = []
@@ -269,32 +391,52 @@
                 }
                 result.rows.append(row)
             }
-            call.steps += prepared.steps
-            if rules.isQuery || call.steps > limits.commandSteps, mustStop(), let refusal = call.findings.refusal {
+            // SQLite's own count has only 32 bits. So the rest of a long statement counts as a whole interval.
+            call.steps += call.progressCalls == 0 ? prepared.steps : Int(limits.commandSteps)
+            if rules.isQuery ? mustStopQuery() : call.steps > maximumSteps && stopForSteps(),
+                let refusal = call.findings.refusal
+            {
                 throw refusal
             }
             return result
         }
 
-        /// Returns the columns of the altered table whose names mean something else in a table without them.
-        private func hidingColumns() throws -> [String] {
-            guard let table = call.findings.alteredTable else { return [] }
-            return try raw.withStatement("SELECT lower(name) FROM pragma_table_xinfo(?1)") { rows in
-                try rows.bind(table, at: 1)
-                var names: [String] = []
-                while try rows.step() { names.append(rows.text(at: 0)) }
-                return names.filter(["true", "false", "rowid", "oid", "_rowid_"].contains)
-            }
+        // MARK: Changes of the schema
+
+        /// The facts from before a change of the schema that its check needs.
+        private struct FormerSchema {
+            var hidingColumns: [String]
+            var ordinaryTables: [String]
+        }
+
+        private func schema(before found: StatementRules.Findings) throws -> FormerSchema {
+            let namesVirtualTable = found.createsVirtualTable || found.alteredTable.map(virtualTables.contains) == true
+            return FormerSchema(
+                hidingColumns: try hidingColumns(of: found.alteredTable),
+                ordinaryTables: namesVirtualTable ? try virtualTables.ordinaryTables(on: raw) : [])
+        }
+
+        /// Returns the columns whose names mean something else in a table without them.
+        private func hidingColumns(of table: String?) throws -> [String] {
+            guard let table else { return [] }
+            return try raw.texts("SELECT lower(name) FROM pragma_table_xinfo(?1)", table)
+                .filter(["true", "false", "rowid", "oid", "_rowid_"].contains)
         }
 
         /// Refuses the changes of the schema that the authorizer does not see.
-        private func checkSchema() throws {
+        private func checkSchema(after found: StatementRules.Findings, _ before: FormerSchema) throws {
+            if let reason = try SchemaFacts.hiddenName(on: raw) { throw SQLError(.notAllowed, reason) }
+            guard try hidingColumns(of: found.alteredTable).allSatisfy(before.hidingColumns.contains) else {
+                throw SQLError(.notAllowed, StatementRules.hidingColumn)
+            }
             // `CREATE TRIGGER temp.name` looks like an ordinary trigger.
             guard try raw.run("SELECT count(*) FROM sqlite_temp_master WHERE name <> '_raft_probe'") == 0 else {
                 throw SQLError(.notAllowed, StatementRules.temporary)
             }
-            if call.findings.changesViewOrTrigger { try expansion.checkSchema(of: raw) }
-            guard let table = call.findings.createdTable, call.findings.selects else { return }
+            try loadVirtualTables()
+            try virtualTables.check(ordinary: before.ordinaryTables, on: raw)
+            if found.changesViewOrTrigger { try expansion.checkSchema(of: raw) }
+            guard let table = found.createdTable, found.selects else { return }
             // From the sixth column with the same name on, `CREATE TABLE … AS SELECT` appends a random number.
             try raw.withStatement("SELECT 1 FROM sqlite_master WHERE name = ?1 AND sql GLOB '*:[0-9][0-9][0-9]*'") {
                 try $0.bind(table, at: 1)
@@ -308,15 +450,17 @@
             call.resultBytes += bytes
             let limit = rules.isQuery ? limits.queryBytes : limits.commandBytes
             guard call.resultBytes > limit else { return }
-            let advice = rules.isQuery ? "read in parts, with LIMIT" : "use fewer statements, or read with a query"
+            let advice =
+                rules.isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
             throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
         }
 
         private func countWrittenRow() {
             guard isGuarding else { return }
             call.writtenBytes += writtenRows.bytes(on: handle)
-            guard call.writtenBytes > limits.writtenBytes else { return }
-            stop(SQLError(.limit, "the command writes more than \(limits.writtenBytes) bytes: split it"))
+            let limit = limits.writtenBytes * call.limitFactor
+            guard call.writtenBytes > limit else { return }
+            stop(SQLError(.limit, "the command writes more than \(limit) bytes: \(Self.limitAdvice)"))
             sqlite3_interrupt(handle)
         }
 
@@ -339,11 +483,24 @@
             throw Self.noMemoryForCommand
         }
 
-        /// Returns whether the call is over a limit. For a command, SQLite asks only when it is.
-        private func mustStop() -> Bool {
-            guard let deadline = call.deadline else {
-                return stop(SQLError(.limit, "the command takes more than \(limits.commandSteps) steps: split it"))
-            }
+        private var maximumSteps: Int { Int(limits.commandSteps) * call.limitFactor }
+        private static let limitAdvice = "split it, or begin it with PRAGMA limit_factor = 10, or up to 100"
+
+        /// Returns whether SQLite must end the statement. For a command, it asks after each `commandSteps`.
+        private func handleProgress() -> Bool {
+            if rules.isQuery { return mustStopQuery() }
+            guard isGuarding else { return false }
+            call.progressCalls += 1
+            call.steps += Int(limits.commandSteps)
+            return call.steps >= maximumSteps && stopForSteps()
+        }
+
+        private func stopForSteps() -> Bool {
+            stop(SQLError(.limit, "the command takes more than \(maximumSteps) steps: \(Self.limitAdvice)"))
+        }
+
+        private func mustStopQuery() -> Bool {
+            guard let deadline = call.deadline else { return false }
             if .now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
             // Reading the memory takes a lock that all connections share.
             call.progressCalls += 1
@@ -387,10 +544,14 @@
             case SQLITE_NOMEM: return Self.noMemoryForCommand
             // The same code means a full disk. These values show that no write has failed.
             case SQLITE_FULL where [0, ENOENT, EDOM, ERANGE].contains(systemCode):
-                return SQLError(.limit, "a table with AUTOINCREMENT has used its largest row id")
+                return SQLError(.limit, "a table with AUTOINCREMENT has used its largest row id, or FTS5 its segments")
             default: break
             }
             guard failure.isRefusal else { return failure }
+            if let module = VirtualTables.modules.first(where: { failure.description == "no such module: \($0)" }) {
+                // Other members may have it.
+                return StorageError(.misuse, "this SQLite lacks the module \(module): use one that is built with it")
+            }
             let reason = rules.reason(behind: failure.description, droppedModules: droppedModules)
             return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description)
         }

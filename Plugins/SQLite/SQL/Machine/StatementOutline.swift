@@ -1,5 +1,6 @@
 #if SQLite
-    /// The parts of an SQL text that decide how much work compiling it is. For valid SQL, no number is too low.
+    /// The names in an SQL text, and the parts that decide how much work compiling it is. For valid SQL, no number is
+    /// too low.
     struct StatementOutline {
         /// The text outside all common table expressions, or the body of one.
         struct Part {
@@ -12,6 +13,16 @@
             var selects = 0
             /// The names that stand where a table can, in lower case.
             var tables: [[UInt8]] = []
+        }
+
+        /// A token that can be a name: a word, or anything in quotes.
+        struct Name {
+            /// The token without its quotes, in lower case.
+            let key: [UInt8]
+            /// The place of its bytes in the text.
+            let range: Range<Int>
+            /// Whether it is in single quotes. SQLite takes it for a name only where a value cannot stand.
+            let isText: Bool
         }
 
         /// The text within one pair of parentheses.
@@ -34,13 +45,18 @@
 
         /// The outer text, and then each common table expression.
         private(set) var parts = [Part()]
+        /// The names, and most keywords.
+        private(set) var names: [Name] = []
+        /// The number of bytes that were read.
+        private(set) var length = 0
         private var group = Group()
         private var outerGroups: [Group] = []
         private var size = 0
 
         /// Reads a text up to its zero byte, or only its first statement. It stops early if a limit is clearly passed.
         init(_ text: UnsafePointer<CChar>, isOneStatement: Bool) {
-            var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
+            let start = UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self)
+            var tokens = Tokenizer(next: start)
             var (previous, wasTable) = (Token.other, false)
             // The body of a trigger has semicolons. It lasts until `; END`.
             var (creates, isInTrigger) = (false, false)
@@ -58,16 +74,19 @@
                 case .comma: group.run = 0
                 case .from: group.isInFrom = true
                 case .select:
+                    add(bytes, endingAt: tokens.next - start)
                     parts[group.part].selects += 1
                     group.isInFrom = false
                 case .clause, .semicolon: group.isInFrom = false
                 case .collate: group.collations += 1
-                case .create: creates = true
+                case .create:
+                    creates = true
+                    add(bytes, endingAt: tokens.next - start)
                 case .dot: isTable = wasTable
                 case .name, .modifier:
                     // `AS NOT MATERIALIZED (` is like `AS (`.
                     if token == .modifier, previous == .as { continue }
-                    group.name = Tokenizer.name(bytes)
+                    group.name = add(bytes, endingAt: tokens.next - start)
                     if creates, size <= 6, group.name.elementsEqual("trigger".utf8) { isInTrigger = true }
                     if previous == .semicolon, group.name.elementsEqual("end".utf8) { isInTrigger = false }
                     isTable =
@@ -79,7 +98,21 @@
                 (previous, wasTable) = (token, isTable)
             }
             while !outerGroups.isEmpty { close() }
-            (parts[0].size, parts[0].depth) = (size, group.depth)
+            parts[0].size = size
+            parts[0].depth = group.depth
+            length = tokens.next - start
+        }
+
+        /// Returns whether the text begins with these words, which are in lower case.
+        func begins(with words: String...) -> Bool {
+            names.starts(with: words) { $0.key.elementsEqual($1.utf8) }
+        }
+
+        @discardableResult
+        private mutating func add(_ token: UnsafeBufferPointer<UInt8>, endingAt end: Int) -> [UInt8] {
+            let key = Tokenizer.name(token)
+            names.append(Name(key: key, range: end - token.count..<end, isText: token[0] == UInt8(ascii: "'")))
+            return key
         }
 
         private mutating func open(isPart: Bool) {

@@ -7,7 +7,8 @@
     /// ```
     ///
     /// The text may have several statements, separated by semicolons. Each has its own ``SQLResult``, and takes the
-    /// positional parameters that the statements before it have left.
+    /// positional parameters that the statements before it have left. Between `BEGIN` and `COMMIT`, statements without
+    /// rows that follow each other share one result.
     ///
     /// In JSON it is the text alone, or `{"sql":"…","parameters":[…],"named":{…}}`.
     public struct SQLStatement: Hashable, Sendable {
