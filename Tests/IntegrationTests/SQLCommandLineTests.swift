@@ -44,7 +44,7 @@
                 #expect(Self.text(of: names, in: export) == "a,b,c,t")
             }
 
-            @Test("A database survives raftd recover, and a backup survives raftd restore (Q1)")
+            @Test("A database survives raftd recover, and a backup or an export raftd restore (Q1)")
             func recovery() async throws {
                 let cluster = try await ProcessCluster.started(size: 1, ["machine.module": "sql"])
                 func raftd(_ arguments: String...) async throws {
@@ -71,6 +71,15 @@
                 try cluster.moveData("1", to: "old")
                 try await raftd("restore", cluster.path("backup"))
                 #expect(try await add(100) == "101")
+
+                try cluster.start(1)
+                #expect(
+                    try await cluster.raftctl(["sql", "--timeout", "30s", "--export", cluster.path("export")]).code == 0
+                )
+                try await cluster.stop(1)
+                try cluster.moveData("1", to: "older")
+                try await raftd("restore", cluster.path("export"))
+                #expect(try await add(1000) == "1101")
             }
 
             /// Opens a file with plain SQLite, and returns the first value of a query.

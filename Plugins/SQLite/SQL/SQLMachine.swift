@@ -14,7 +14,7 @@
     /// calls the methods of this class. <doc:/RaftSQL/ReplicatedSQL> is the guide.
     ///
     /// `@unchecked Sendable`: reads use only constants. The node makes all other calls one at a time.
-    public final class SQLMachine: StoredStateMachine, @unchecked Sendable {
+    public final class SQLMachine: StoredStateMachine, StateImporter, @unchecked Sendable {
         /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
         public struct Options: Sendable {
             /// A version of SQLite with which this member applies commands, although the cluster has not accepted it.
@@ -158,6 +158,16 @@
         public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
             defer { versions = try? readVersions() }
             try database.install(source, records: records)
+        }
+
+        /// Returns whether a file is an SQLite database.
+        public func canImport(_ path: String) -> Bool { ReplicatedDatabase<SQLConnection>.canImport(path) }
+
+        /// Returns a copy of an SQLite database, if its schema keeps the rules and its indexes are right.
+        public func importedState(from path: String) throws -> any SnapshotView {
+            try database.importedState(from: path) { source, trial in
+                try SchemaTrial(source: source, trial: trial).problems(valueBytes: options.limits.valueBytes)
+            }
         }
 
         public func sync() throws { try database.sync() }

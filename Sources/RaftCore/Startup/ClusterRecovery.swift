@@ -73,7 +73,7 @@ package final class ClusterRecovery {
     /// The last configuration in the data, committed or not.
     package var configuration: LoggedMembership? { found.configurations.last ?? found.snapshot?.configuration }
 
-    // MARK: The two ways
+    // MARK: The ways
 
     /// Starts a new cluster with everything that this node has. That includes uncommitted entries, because some of them
     /// may have been acknowledged.
@@ -119,7 +119,7 @@ package final class ClusterRecovery {
         return try withWorkingCopy(of: machine) { work in
             if let start { try work.restore(start, from: try body(of: start)) }
             try work.apply(through: found.terms.last.index)
-            return try begin(snapshot, with: try work.view(beginningAt: beginning), startCounter: hard.startCounter)
+            return try begin(snapshot, with: try work.view(beginningAt: beginning))
         }
     }
 
@@ -135,22 +135,36 @@ package final class ClusterRecovery {
     package func restore(
         _ backup: Snapshot, from body: any SnapshotReader, into machine: some StateMachine, as beginning: Beginning
     ) throws -> Snapshot {
-        let hard = found.hardState
-        guard hard?.cluster == nil, found.terms.last == .zero, found.snapshot == nil, found.damage == nil,
-            found.lostCommits == nil
-        else {
-            let cluster = hard?.cluster.map { " of cluster \($0)" } ?? ""
-            throw StorageError(
-                .foreign, "node \(node) has data\(cluster): a backup is restored into an empty directory only")
-        }
+        try requireNoHistory()
         if let obstacle = MachineRelease(of: machine).obstacle(to: backup.configuration.membership) {
             throw StorageError(.tooNew, obstacle)
         }
         let snapshot = try first(after: backup.last, backup.configuration.membership, as: beginning)
         return try withWorkingCopy(of: machine) { work in
             try work.restore(backup, from: body)
-            return try begin(
-                snapshot, with: try work.view(beginningAt: beginning), startCounter: hard?.startCounter ?? 0)
+            return try begin(snapshot, with: try work.view(beginningAt: beginning))
+        }
+    }
+
+    /// Starts a new cluster with the state that `make` returns, as ``restore(_:from:into:as:)`` does with a backup.
+    package func importState(
+        of machine: some StateMachine, as beginning: Beginning, make: () throws -> any SnapshotView
+    ) throws -> Snapshot {
+        try requireNoHistory()
+        var before = LoggedMembership.none.membership
+        before.versions = MachineRelease(of: machine).versions
+        let snapshot = try first(after: .zero, before, as: beginning)
+        return try begin(snapshot, with: StateView(machine: try make(), sessions: SessionTable(), applied: .zero))
+    }
+
+    private func requireNoHistory() throws {
+        let old = found.hardState?.cluster
+        guard old == nil, found.terms.last == .zero, found.snapshot == nil, found.damage == nil,
+            found.lostCommits == nil
+        else {
+            let cluster = old.map { " of cluster \($0)" } ?? ""
+            throw StorageError(
+                .foreign, "node \(node) has data\(cluster): a backup is restored into an empty directory only")
         }
     }
 
@@ -188,12 +202,12 @@ package final class ClusterRecovery {
     /// Writes the snapshot's body, which is invalid until a commit names it; then makes one commit, and then updates
     /// the mark. Until that commit the old mark describes data that lacks something (rule M10). Afterwards the data has
     /// a later incarnation than the mark.
-    private func begin(_ snapshot: Snapshot, with view: StateView, startCounter: UInt64) throws -> Snapshot {
+    private func begin(_ snapshot: Snapshot, with view: StateView) throws -> Snapshot {
         let whole = try write(view.machine, view.sessions, as: snapshot)
         let last = whole.last
         let hard = HardState(
             cluster: whole.cluster, member: whole.configuration.membership.members[0].member,
-            startCounter: startCounter, term: last.term, commitHint: last.index)
+            startCounter: found.hardState?.startCounter ?? 0, term: last.term, commitHint: last.index)
         let batch = StorageBatch(group: .first, snapshot: whole, purgeThrough: last, hardState: hard)
         try storage.commit([batch])
         do {

@@ -16,7 +16,11 @@ struct RestoreCommand: DaemonCommand {
 
     @OptionGroup var options: ConfigurationOptions
 
-    @Argument(help: "The backup file, from raftctl backup; or a file snapshot-… of a data directory that is lost.")
+    @Argument(
+        help: """
+            The backup file, from raftctl backup; a file snapshot-… of a data directory that is lost; or an SQLite \
+            database, for a state machine that has one.
+            """)
     var backup: String
 
     @Option(

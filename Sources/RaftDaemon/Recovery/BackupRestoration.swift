@@ -9,14 +9,14 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package typealias Position = InspectionReport.Position
 
     package var directory: String
-    /// The size of the file in bytes.
+    /// The size of the backup, or of the imported state, in bytes.
     package var bytes: UInt64
-    /// The log position of the backup.
-    package var index: UInt64
-    package var term: UInt64
+    /// The log position of the backup; nil for an imported file.
+    package var index: UInt64?
+    package var term: UInt64?
     /// The CRC-32C of the state, in hexadecimal.
     package var checksum: String
-    /// The cluster from which the backup was taken; `unknown` for a snapshot file.
+    /// The cluster from which the backup was taken; `unknown` for other files.
     package var backupCluster: String
     package var newCluster: String
     package var newMember: String
@@ -32,9 +32,9 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
 
     /// The report as text for people.
     package var text: String {
+        let backup = index.map { "through entry \($0)@\(term ?? 0), checksum \(checksum), of cluster \(backupCluster)" }
         let lines = [
-            "backup        \(bytes) bytes, through entry \(index)@\(term), checksum \(checksum), of cluster "
-                + backupCluster,
+            backup.map { "backup        \(bytes) bytes, \($0)" } ?? "imported      \(bytes) bytes",
             "directory     \(directory)",
             "new cluster   \(newCluster)",
             "new node      \(newMember), the only voter, from entry \(begins.index)@\(begins.term) on",
@@ -49,7 +49,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
 package enum BackupRestoration {
     /// Restores a backup into the empty data directory that the node's settings name.
     /// - Parameters:
-    ///   - backup: The path of a backup file, or of a snapshot file from a data directory. It is verified first.
+    ///   - backup: The path of a file that `RaftRecovery.restore(from:)` takes. It is verified first.
     ///   - address: The address at which other nodes will reach this node; nil for the one in the settings.
     /// - Throws: `DaemonError`, `StorageError` or `ConfigurationProblem`. Nothing has been changed
     ///   then, unless the message says so.
@@ -72,14 +72,17 @@ package enum BackupRestoration {
         var recovery = try RaftRecovery(configuration, registry)
         recovery.addresses = addresses
         recovery.acceptedRisks = risks
+        func report(_ snapshot: Snapshot, from source: RestoreSource?) -> RestoreReport {
+            RestoreReport(
+                directory: directory, bytes: source?.fileBytes ?? snapshot.size,
+                index: source?.snapshot.last.index.rawValue, term: source?.snapshot.last.term.rawValue,
+                checksum: hexadecimal((source?.snapshot ?? snapshot).checksum),
+                backupCluster: source?.cluster ?? "unknown", newCluster: "\(snapshot.cluster)",
+                newMember: "\(snapshot.configuration.membership.members[0].member)",
+                begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
+        }
+        if let snapshot = try recovery.importFile(at: backup) { return report(snapshot, from: nil) }
         let source = try recovery.source(at: backup)
-        let snapshot = try recovery.restore(source)
-        return RestoreReport(
-            directory: directory, bytes: source.fileBytes, index: source.snapshot.last.index.rawValue,
-            term: source.snapshot.last.term.rawValue,
-            checksum: hexadecimal(source.snapshot.checksum),
-            backupCluster: source.cluster, newCluster: "\(snapshot.cluster)",
-            newMember: "\(snapshot.configuration.membership.members[0].member)",
-            begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
+        return report(try recovery.restore(source), from: source)
     }
 }

@@ -63,13 +63,15 @@ public struct RaftRecovery: Sendable {
 
     /// Makes a new cluster from a backup. The storage must be empty.
     ///
-    /// - Parameter path: A file from `raftctl backup`, or a file `snapshot-…` of a data directory whose log is lost. It
-    ///   is verified first.
+    /// - Parameter path: A file from `raftctl backup`; a file `snapshot-…` of a data directory whose log is lost; or a
+    ///   file that the state machine takes as a `StateImporter`. It is verified first.
     /// - Returns: The identity of the new cluster.
     /// - Throws: `RaftError` of code `configuration`, or `StorageError`. Nothing was changed then, unless the message
     ///   says so.
     @discardableResult
-    public func restore(from path: String) throws -> ClusterID { try restore(source(at: path)).cluster }
+    public func restore(from path: String) throws -> ClusterID {
+        try (importFile(at: path) ?? restore(source(at: path))).cluster
+    }
 
     // MARK: The steps, which a daemon reports on
 
@@ -108,12 +110,24 @@ public struct RaftRecovery: Sendable {
 
     /// Returns the first snapshot of the new cluster, after making it from `source`.
     package func restore(_ source: RestoreSource) throws -> Snapshot {
+        try withEmptyNode { try $0.restore(source.snapshot, from: source.body, into: machine, as: .random(addresses)) }
+    }
+
+    /// Returns the first snapshot of the new cluster; nil if the state machine does not import such a file.
+    package func importFile(at path: String) throws -> Snapshot? {
+        guard let importer = machine.stored as? any StateImporter, importer.canImport(path) else { return nil }
+        return try withEmptyNode {
+            try $0.importState(of: machine, as: .random(addresses)) { try importer.importedState(from: path) }
+        }
+    }
+
+    private func withEmptyNode(_ body: (ClusterRecovery) throws -> Snapshot) throws -> Snapshot {
         let opened = try open()
         defer { opened.close() }
         if let amnesia = opened.amnesia, !acceptedRisks.contains(.amnesia) {
             throw StorageError(.amnesiac, "\(amnesia.message); to discard that data, \(advice(.amnesia))")
         }
-        return try opened.restore(source.snapshot, from: source.body, into: machine, as: .random(addresses))
+        return try body(opened)
     }
 
     /// Throws if no node can connect to `address`. The transport of a plugin may write addresses in its own way, so one

@@ -34,7 +34,7 @@
 
         public let path: String
         private let logLimit: Int
-        private let connect: Connect
+        let connect: Connect
         private let readers: ReadConnections<Connection>
         private var isTemporary = false
         private var files: DatabaseFiles?

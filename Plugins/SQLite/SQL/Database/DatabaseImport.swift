@@ -1,0 +1,115 @@
+#if SQLite
+    import GRDBSQLite
+    import Glibc
+    public import RaftCore
+
+    extension ReplicatedDatabase {
+        /// Returns whether a file begins like an SQLite database.
+        public static func canImport(_ file: String) -> Bool {
+            let descriptor = Glibc.open(file, O_RDONLY | O_CLOEXEC)
+            guard descriptor >= 0 else { return false }
+            defer { Glibc.close(descriptor) }
+            var header = [UInt8](repeating: 0, count: 16)
+            return Glibc.read(descriptor, &header, 16) == 16 && header.elementsEqual("SQLite format 3\0".utf8)
+        }
+
+        /// Checks an ordinary SQLite database, and returns a copy of it as a state. The file is not changed.
+        /// - Parameters:
+        ///   - file: The path of the database.
+        ///   - problems: Returns everything in `source` that the state machine cannot use. `trial` is an empty
+        ///     database, in which it can try statements.
+        ///   - finish: Adds what the state machine needs to the copy.
+        /// - Throws: `StorageError`, which has a line for each problem.
+        public func importedState(
+            from file: String, problems: (_ source: RawConnection, _ trial: ReplicatedDatabase) throws -> [String],
+            finish: (RawConnection) throws -> Void = { _ in }
+        ) throws -> any SnapshotView {
+            let trial = makeTemporary()
+            _ = try trial.open()
+            // Closing the trial deletes this file.
+            let copy = trial.path + "-part"
+            try withStorageErrors(at: file) {
+                let connection = try openSource(file)
+                let source = RawConnection(borrowing: connection.handle)
+                defer {
+                    source.close()
+                    connection.close()
+                }
+                try DeepStack().run {
+                    try Self.require(none: try Self.problems(ofFormat: source), in: file)
+                    try Self.require(none: try problems(source, trial), in: file)
+                    try Self.require(none: try Self.problems(ofRows: source), in: file)
+                    try source.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE")
+                    try withStorageErrors(at: copy) {
+                        _ = try source.texts("VACUUM INTO ?1", DatabaseFiles.uri(of: copy))
+                    }
+                }
+            }
+            return try withStorageErrors(at: copy) {
+                let connection = try RawConnection(DatabaseFiles.uri(of: copy), isReadOnly: false)
+                defer { connection.close() }
+                // With statistics, plans would depend on when a member has read them.
+                try connection.execute("DROP TABLE IF EXISTS sqlite_stat1; DROP TABLE IF EXISTS sqlite_stat4")
+                try RecordTable.create(in: connection)
+                try finish(connection)
+                return ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
+            }
+        }
+
+        private func openSource(_ file: String) throws -> Connection {
+            func open(_ options: String) throws -> Connection {
+                let connection = try connect(DatabaseFiles.uri(of: file) + options, true)
+                try RawConnection(borrowing: connection.handle).execute("SELECT 1 FROM sqlite_master WHERE 0")
+                return connection
+            }
+            do { return try open("") } catch let failure as SQLiteFailure {
+                // SQLite wants to create a write-ahead log beside the file, but the folder may be read-only.
+                guard [SQLITE_CANTOPEN, SQLITE_READONLY].contains(failure.code & 0xff),
+                    access(file + "-wal", F_OK) != 0, access(file + "-journal", F_OK) != 0
+                else { throw StorageError(.damaged, "\(file) cannot be read: \(failure)") }
+                return try open("?immutable=1")
+            }
+        }
+
+        private static func require(none problems: [String], in file: String) throws {
+            guard !problems.isEmpty else { return }
+            let head = "\(file) cannot be replicated as it is; change this in a copy, with sqlite3:"
+            throw StorageError(.foreign, ([head] + problems).joined(separator: "\n  "))
+        }
+
+        private static func problems(ofFormat source: RawConnection) throws -> [String] {
+            guard try source.texts("PRAGMA encoding") != ["UTF-8"] else { return [] }
+            return ["its texts are in UTF-16: load its .dump into a new file"]
+        }
+
+        /// A wrong index would later halt every member.
+        private static func problems(ofRows source: RawConnection) throws -> [String] {
+            var problems: [String]
+            do {
+                problems = try source.texts("PRAGMA integrity_check(20)").filter { $0 != "ok" }
+            } catch let failure as SQLiteFailure where failure.isRefusal || failure.code & 0xff == SQLITE_CORRUPT {
+                problems = [failure.description]
+            }
+            guard problems.isEmpty else {
+                return problems.map { "PRAGMA integrity_check: " + $0.split(separator: "\n").joined(separator: " ") }
+            }
+            for table in try source.texts(
+                "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND NOT wr")
+            {
+                guard let rowID = try source.rowIDName(of: table) else { continue }
+                if try source.run("SELECT max(\(rowID)) FROM \(table.asSQLName)") == .max {
+                    problems.append("table \(table): \(StatementRules.largestRowID)")
+                }
+            }
+            return problems
+        }
+    }
+
+    /// The view of an imported copy. Its files are deleted with their owner, when the view is released.
+    private struct ImportedView: SnapshotView {
+        let view: DatabaseView
+        let owner: any Sendable
+
+        func write(to sink: SnapshotSink) throws { try view.write(to: sink) }
+    }
+#endif
