@@ -52,6 +52,31 @@
             #expect(files.sorted() == ["d?e#f%41", "d?e#f%41-lock"])
         }
 
+        @Test("The temporary files of commands and reads are beside the database, and leave nothing behind")
+        func scratchFiles() throws {
+            let directory = try TemporaryDirectory()
+            let folder = directory.path + "/a&b=c%41"
+            let store = SQLiteStore(Scripts(), at: folder + "/state")
+            _ = try store.open()
+            defer { store.close() }
+            func countScratchFiles() throws -> Int {
+                try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count {
+                    let target = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/" + $0)
+                    return target?.hasPrefix(folder + "/sqlite-scratch-") == true
+                }
+            }
+            store.advance(to: EntryPosition(index: 1))
+            for _ in 1...300 { _ = try store.apply(Self.fill) }
+            _ = try store.apply("UPDATE item SET value = randomblob(20000)")
+            #expect(try countScratchFiles() == 1)
+            try store.commit([])
+            try store.withReader { db in
+                let rows = try Row.fetchCursor(db, sql: "SELECT value FROM item ORDER BY value")
+                #expect(try rows.next() != nil && countScratchFiles() == 1)
+            }
+            #expect(try FileManager.default.contentsOfDirectory(atPath: folder).allSatisfy { $0.hasPrefix("state") })
+        }
+
         // MARK: Snapshots and digests
 
         @Test("An export is a plain database with the commit that its view has pinned, and needs no other file (S11)")

@@ -6,11 +6,11 @@
 #   alerts       promtool accepts the alerts, and they fire when their cases say so
 #   workflow     actionlint accepts the workflow
 #   image        the context of the Dockerfile has the whole package, and the image has the programs' libraries
-#   compose      Compose accepts its file, and three nodes run as the file says; needs root
+#   compose      Compose accepts its file, and three nodes run as the file says, also with sql; needs root
 #   kubernetes   the API server and the controllers of Kubernetes start, update and evict three nodes; needs root
 #   timers       a real systemd runs the services for backups and for verify; needs root
 #
-# BINARIES is the directory of raftd and raftctl, with the trait TLS; by default .build/static/release.
+# BINARIES is the directory of raftd and raftctl, with the traits TLS and SQLite; by default .build/static/release.
 . "$(dirname "$0")/../etcd/common.sh"
 BINARIES=$(realpath -m "${BINARIES:-$here/../../.build/static/release}")
 export BINARIES PATH=$PATH:/usr/sbin:/sbin

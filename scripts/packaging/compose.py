@@ -2,6 +2,7 @@
 """Lets Compose read packaging/compose/compose.yaml, and runs three nodes as the result says. check.sh starts this."""
 import json
 import os
+import shutil
 
 from containers import BINARIES, GROUP, ROOT, USER, WORK, Container, attempt, check, eventually, make_network, run, running
 
@@ -17,7 +18,7 @@ check("it builds the Dockerfile from the folder of the package",
 check("it publishes ports on loopback only", all(p["host_ip"] == "127.0.0.1" for s in services.values() for p in s["ports"]))
 
 
-def up(name):
+def up(name, environment={}):
     mounts = []
     for volume in services[name]["volumes"]:
         source = volume["source"]
@@ -27,7 +28,7 @@ def up(name):
             source.mkdir(0o700, exist_ok=True)
             os.chown(source, int(USER), int(GROUP))
         mounts.append((source, volume["target"], volume.get("read_only", False)))
-    Container([name], services[name]["environment"], mounts)
+    Container([name], services[name]["environment"] | environment, mounts)
 
 
 def down(name):
@@ -60,3 +61,20 @@ for name in services:
     up(name)
 eventually("new containers with other addresses are healthy", lambda: all(health(name) == 0 for name in services))
 check("they have the data", running["raft-2"].raftctl("get", "raft-1").strip() == "inside")
+
+for name in list(running):
+    down(name)
+for service in services.values():
+    for volume in service["volumes"]:
+        if volume["type"] == "volume":
+            shutil.rmtree(WORK / volume["source"])
+for name in services:
+    up(name, {"RAFTD_MACHINE_MODULE": "sql"})
+eventually("three nodes with the state machine sql are healthy", lambda: all(health(name) == 0 for name in services))
+# The update, the index and the sort each need a temporary file, and only the volume can be written to.
+sql = lambda *arguments: running["raft-1"].raftctl("sql", *arguments)
+sql("CREATE TABLE t AS WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 30000) "
+    "SELECT i AS a, printf('%1000d', i) AS b FROM n")
+check("sql updates and indexes many rows", "30000 rows changed" in sql("UPDATE t SET a = a + 1; CREATE INDEX b ON t (b)"))
+check("sql sorts many rows", "30001" in sql("SELECT max(a) FROM (SELECT max(a) AS a FROM t GROUP BY b || a)"))
+eventually("all three are still healthy", lambda: all(health(name) == 0 for name in services))

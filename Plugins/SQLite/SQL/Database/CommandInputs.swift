@@ -1,5 +1,6 @@
 #if SQLite
     import GRDBSQLite
+    import Glibc
 
     /// The time, the chance and the counters that the statements of one command see. They are the same on every node.
     ///
@@ -90,15 +91,18 @@
         }
     }
 
-    /// Registers a changed copy of SQLite's default VFS for the life of the process, and returns its name.
-    func registerFileSystem(named name: StaticString, change: (inout sqlite3_vfs) -> Void) -> String {
+    /// Registers a changed copy of a VFS for the life of the process, and returns its name.
+    /// - Parameter other: The name of the VFS to copy; nil for the default one.
+    func registerFileSystem(named name: String, basedOn other: String? = nil, change: (inout sqlite3_vfs) -> Void)
+        -> String
+    {
         // Without a default, opening a database fails with "no such vfs".
-        guard var system = sqlite3_vfs_find(nil)?.pointee else { return "\(name)" }
-        system.zName = UnsafeRawPointer(name.utf8Start).assumingMemoryBound(to: CChar.self)
+        guard var system = sqlite3_vfs_find(other)?.pointee else { return name }
+        system.zName = UnsafePointer(strdup(name))
         change(&system)
         let registered = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
         registered.initialize(to: system)
         sqlite3_vfs_register(registered, 0)
-        return "\(name)"
+        return name
     }
 #endif

@@ -92,9 +92,13 @@
 
         /// Returns the URI that opens the file at `path`, whatever characters that has.
         static func uri(of path: String) -> String {
-            let escapes: [Unicode.Scalar: String] = ["%": "%25", "?": "%3f", "#": "%23"]
-            return (path.utf8.first == UInt8(ascii: "/") ? "file://" : "file:./")
-                + path.unicodeScalars.map { escapes[$0] ?? String($0) }.joined()
+            (path.utf8.first == UInt8(ascii: "/") ? "file://" : "file:./") + escaped(path)
+        }
+
+        /// Returns a text in the form that it has as a path or a parameter in a URI.
+        static func escaped(_ text: String) -> String {
+            let escapes: [Unicode.Scalar: String] = ["%": "%25", "?": "%3f", "#": "%23", "&": "%26"]
+            return text.unicodeScalars.map { escapes[$0] ?? String($0) }.joined()
         }
 
         private func move(_ suffix: String, to other: String) throws {

@@ -23,7 +23,7 @@
         private let connection: Mutex<RawConnection>
 
         init(of path: String, countedIn views: ViewCounter) throws {
-            let connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: true)
+            let connection = try RawConnection(ScratchFiles.uri(of: path), isReadOnly: true)
             sqlite3_busy_timeout(connection.handle, 1000)
             // A table without row ids needs its collations to be opened, but a scan never calls them.
             sqlite3_collation_needed(connection.handle, nil) { _, handle, _, name in

@@ -56,7 +56,7 @@
         /// Opens a connection, and all its files: later their names may belong to an installed snapshot.
         private func open(_ path: String) throws -> Connection {
             try withStorageErrors(at: path) {
-                let connection = try connect(DatabaseFiles.uri(of: path), true)
+                let connection = try connect(ScratchFiles.uri(of: path), true)
                 sqlite3_busy_timeout(connection.handle, 1000)
                 do {
                     try connection.read { _ in }

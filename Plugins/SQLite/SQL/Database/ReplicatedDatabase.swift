@@ -93,7 +93,7 @@
         }
 
         private func startWriting(_ files: DatabaseFiles) throws {
-            let connection = try connect(DatabaseFiles.uri(of: files.path) + "?vfs=\(CommandInputs.fileSystem)", false)
+            let connection = try connect(ScratchFiles.uri(of: files.path, basedOn: CommandInputs.fileSystem), false)
             let writer = BatchWriter(
                 connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
             do {
