@@ -95,6 +95,42 @@
             #expect(throws: StorageError.self) { try SQLiteSnapshot.export(source(of: snapshot), to: one.path) }
         }
 
+        @Test("An export has all rows, and no remains of deleted rows or of the framework's records", arguments: 1...3)
+        func exportHasNoRemains(step: Int) throws {
+            let one = try OpenStore()
+            // Rows of all sizes use the overflow pages and the free blocks that others have left.
+            func insert(_ word: String) -> Scripts.Command {
+                """
+                WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400)
+                INSERT INTO item (name)
+                SELECT i || replace(hex(zeroblob(1 + abs(random()) % (i * \(step)))), '0', '\(word)') FROM n
+                """
+            }
+            try one.commit("CREATE TABLE pair (k TEXT COLLATE swiftCompare PRIMARY KEY) WITHOUT ROWID")
+            for word in ["secret", "kept", "secret!"] { try one.commit(insert(word)) }
+            try one.commit("INSERT INTO pair SELECT name FROM item; INSERT INTO item (id) VALUES (-1)")
+            try one.commit("DELETE FROM item WHERE name LIKE '%secret%'; DELETE FROM pair WHERE k LIKE '%secret%'")
+            try one.commit("UPDATE item SET value = name")
+            try one.store.commit([StateRecord(key: 1, value: Array(String(repeating: "secret", count: 3000).utf8))])
+            try SQLiteSnapshot.export(source(of: one.snapshot()), to: one.path + ".sqlite")
+            let file = try Data(contentsOf: URL(filePath: one.path + ".sqlite"))
+            for word in ["secret", "_raft"] { #expect(file.range(of: Data(word.utf8)) == nil, "\(word)") }
+            let rows = "PRAGMA integrity_check; SELECT * FROM item; SELECT * FROM pair"
+            let isEqual =
+                try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(rows) } == one.store.answer(rows)
+            #expect(isEqual)
+        }
+
+        @Test("Dropping a table does not write its pages again, whatever the defaults of this SQLite are")
+        func dropIsSmall() throws {
+            let one = try OpenStore()
+            try one.commit("CREATE TABLE old AS SELECT zeroblob(8000000)")
+            one.store.close()
+            _ = try one.store.open()
+            try one.commit("DROP TABLE old")
+            #expect(one.metric("sqlite_wal_bytes") < 100_000)
+        }
+
         @Test("A damaged database is not copied, and takes no further commit (S11)")
         func damagedDatabase() throws {
             let one = try OpenStore()

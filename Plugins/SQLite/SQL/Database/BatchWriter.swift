@@ -40,6 +40,9 @@
             defer { mayCommit = false }
             sqlite3_busy_timeout(connection.handle, 50)
             let hasTable = try RecordTable.exists(in: connection, at: path)
+            try connection.setPragmas()
+            // These are stored in the file.
+            if !hasTable { try connection.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE") }
             let mode = try connection.withStatement("PRAGMA journal_mode = WAL") { statement in
                 let mode = try statement.step() ? statement.text(at: 0) : ""
                 // The change is committed by the last step.
@@ -52,8 +55,8 @@
             }
             try connection.execute(
                 """
-                PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON; PRAGMA cache_size = -16384;
-                PRAGMA journal_size_limit = 33554432
+                PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16384; PRAGMA journal_size_limit = 33554432;
+                PRAGMA max_page_count = 4294967294
                 """)
             if !hasTable { try RecordTable.create(in: connection) }
             try DeferredKeys.setUp(connection)

@@ -40,7 +40,8 @@
         init(at path: String, limitInBytes: Int) throws {
             self.path = path
             connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
-            try connection.execute("PRAGMA synchronous = NORMAL; PRAGMA schema_version")
+            try connection.setPragmas()
+            try connection.execute("PRAGMA schema_version")
             limit = max(64, limitInBytes / max(512, Int(try connection.run("PRAGMA page_size"))))
             nextAttempt = limit / 16
         }

@@ -29,6 +29,7 @@
             sqlite3_collation_needed(connection.handle, nil) { _, handle, _, name in
                 sqlite3_create_collation(handle, name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
             }
+            try connection.setPragmas()
             try connection.pinLastCommit()
             self.path = path
             self.views = views

@@ -84,6 +84,21 @@
             try withStatement(sql) { try $0.step() ? $0.integer(at: 0) : 0 }
         }
 
+        /// Sets the pragmas that matter for every connection. Their defaults depend on how SQLite was built.
+        ///
+        /// With `secure_delete = ON`, which is Debian's default, each freed page goes through the write-ahead log: a
+        /// table could only be dropped with room for a copy of it. Errors of a mapped file would end the process.
+        func setPragmas() throws {
+            try execute(
+                """
+                PRAGMA locking_mode = NORMAL; PRAGMA secure_delete = FAST; PRAGMA temp_store = FILE;
+                PRAGMA mmap_size = 0; PRAGMA threads = 0; PRAGMA cache_size = -2048; PRAGMA cache_spill = ON;
+                PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON; PRAGMA recursive_triggers = OFF;
+                PRAGMA automatic_index = ON; PRAGMA reverse_unordered_selects = OFF; PRAGMA trusted_schema = ON;
+                PRAGMA legacy_alter_table = OFF
+                """)
+        }
+
         /// Begins a read transaction on the last commit. `BEGIN` alone would wait for the first statement.
         func pinLastCommit() throws {
             try run("BEGIN")

@@ -59,6 +59,7 @@
                 let connection = try connect(ScratchFiles.uri(of: path), true)
                 sqlite3_busy_timeout(connection.handle, 1000)
                 do {
+                    try RawConnection(borrowing: connection.handle).setPragmas()
                     try connection.read { _ in }
                 } catch {
                     connection.close()

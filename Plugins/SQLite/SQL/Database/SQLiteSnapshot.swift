@@ -18,33 +18,42 @@
         /// The number of bytes that are written between two syncs. One large sync would delay those of the log.
         private static let bytesPerSync = 8 << 20
 
-        /// Writes a snapshot as an ordinary database file, which `sqlite3` can open. The framework's table is left out.
+        /// Writes a snapshot as an ordinary database file, which `sqlite3` can open.
+        ///
+        /// Nothing remains in it of the framework's tables, or of deleted rows.
         /// - Parameters:
         ///   - source: The bytes that the state machine has written.
         ///   - path: The file to create. It must not exist.
         /// - Throws: `StorageError`, or the error of `source`. No file is left then.
         public static func export(_ source: SnapshotSource, to path: String) throws {
-            try writeFile(from: source, at: path) {
-                try $0.execute(
-                    "PRAGMA secure_delete = ON; DROP TABLE _raft; DROP TABLE IF EXISTS \(AcceptedVersions.table)")
+            try writeFile(from: source, at: path, clearsUnusedBytes: true) {
+                try $0.execute("DROP TABLE _raft; DROP TABLE IF EXISTS \(AcceptedVersions.table)")
             }
         }
 
         /// Creates a synced database file from a snapshot, with the changes of `edit`.
-        static func writeFile(from source: SnapshotSource, at path: String, edit: (RawConnection) throws -> Void) throws
-        {
-            let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        static func writeFile(
+            from source: SnapshotSource, at path: String, clearsUnusedBytes: Bool = false,
+            edit: (RawConnection) throws -> Void
+        ) throws {
+            let file = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
             guard file >= 0 else { throw StorageError(cannot: "create", path) }
             defer { close(file) }
             do {
                 try copyPages(from: source, to: file, at: path)
+                var roots: [Int] = []
                 try withStorageErrors(at: path) {
                     let connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
                     defer { connection.close() }
+                    try connection.setPragmas()
                     try connection.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN")
                     try edit(connection)
                     try connection.execute("COMMIT")
+                    try connection.withStatement("SELECT rootpage FROM sqlite_schema WHERE rootpage > 0") { rows in
+                        while try rows.step() { roots.append(Int(rows.integer(at: 0))) }
+                    }
                 }
+                if clearsUnusedBytes { try UnusedBytes.clear(in: file, at: path, roots: roots) }
                 guard fsync(file) == 0 else { throw StorageError(cannot: "sync", path) }
             } catch {
                 unlink(path)

@@ -103,8 +103,9 @@
         }
 
         private func prepareForCommands() throws {
-            // Some statements take one step more once the temporary database is open, so it is always open.
-            try raw.execute("PRAGMA recursive_triggers = OFF; SELECT 1 FROM sqlite_temp_master")
+            // Some statements take one step more once the temporary database is open, so it is always open. A later
+            // change of `temp_store` would close it.
+            try raw.execute("PRAGMA temp_store = FILE; SELECT 1 FROM sqlite_temp_master")
             try LocalTime.refuse(on: raw)
             // The authorizer does not see the default of a column, so forbidden functions are also replaced.
             let functions = try raw.withStatement("PRAGMA function_list") { rows in
