@@ -121,6 +121,30 @@
             #expect(isEqual)
         }
 
+        @Test(
+            "A copy leaves out free pages, and its receiver can use them (S11)",
+            arguments: [1, 1015, 1016, 1017, 1018, 2500], [false, true])
+        func freePages(count: Int, areAtEnd: Bool) throws {
+            let (one, other) = (try OpenStore(), try OpenStore())
+            let (old, kept) = (
+                "CREATE TABLE old AS SELECT zeroblob(\(count * 4092 - 3000))", "CREATE TABLE dbstat AS SELECT 7"
+            )
+            try one.commit(Scripts.Command(areAtEnd ? "\(kept); \(old)" : "\(old); \(kept)"))
+            try one.commit("DROP TABLE old")
+            #expect(try one.store.answer("PRAGMA freelist_count") == ["\(count)"])
+            let snapshot = try one.snapshot()
+            #expect(try snapshot.count == 16 + 4100 * (#require(Int(one.store.answer("PRAGMA page_count")[0])) - count))
+            try other.store.install(source(of: snapshot), records: [])
+            let checks = "PRAGMA integrity_check; PRAGMA freelist_count; SELECT * FROM dbstat"
+            #expect(try other.store.answer(checks) == ["ok", areAtEnd ? "0" : "\(count)", "7"])
+            #expect(try other.digest() == one.digest())
+            try other.commit(Scripts.Command(old))
+            #expect(try other.store.answer(checks) == ["ok", "0", "7"])
+            // A page that is lost must not be taken for a free one.
+            let cut = Array(snapshot[..<16] + snapshot[4116...])
+            #expect(throws: StorageError.self) { try other.store.install(source(of: cut), records: []) }
+        }
+
         @Test("Dropping a table does not write its pages again, whatever the defaults of this SQLite are")
         func dropIsSmall() throws {
             let one = try OpenStore()

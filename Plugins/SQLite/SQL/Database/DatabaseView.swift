@@ -42,7 +42,8 @@
         func write(to sink: SnapshotSink) throws {
             try use { connection in
                 try checkPages(on: connection)
-                try SQLiteSnapshot.write(connection, to: sink, check: checkIsOpen)
+                let pages = try UsedPages(of: connection, check: checkIsOpen)
+                try SQLiteSnapshot.write(connection, pages: pages, to: sink, check: checkIsOpen)
             }
         }
 

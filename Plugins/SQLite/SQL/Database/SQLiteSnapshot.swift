@@ -9,10 +9,11 @@
     ///
     /// | part | content |
     /// |---|---|
-    /// | header | `RSQL`, the format (1), the size of a page, the number of pages |
+    /// | header | `RSQL`, the format (1), the size of a page, the number of pages in the file |
     /// | for each page | its number, counted from 1, and its bytes |
     ///
-    /// The pages have numbers because SQLite's backup interface gives out the first page last.
+    /// The pages have numbers because SQLite's backup interface gives out the first page last. Either all
+    /// pages are there, or all except the free ones.
     public enum SQLiteSnapshot {
         private static let magic = Array("RSQL".utf8)
         /// The number of bytes that are written between two syncs. One large sync would delay those of the log.
@@ -72,38 +73,48 @@
             guard (512...65536).contains(size), size.nonzeroBitCount == 1 else {
                 throw StorageError(.damaged, "the snapshot has the impossible page size \(size)")
             }
-            // SQLite never uses the page at 1 GiB, where it keeps its locks.
-            let expected = count > (1 << 30) / size ? count - 1 : count
-            guard count > 0, source.remaining == UInt64(expected * (size + 4)) else {
-                throw StorageError(.damaged, "the snapshot has \(source.remaining) bytes for \(count) pages of \(size)")
-            }
-            var page = [UInt8](repeating: 0, count: size)
-            for written in 1...expected {
-                let number = Int(try source.read(UInt32.self))
-                guard (1...count).contains(number) else {
-                    throw StorageError(.damaged, "the snapshot has page \(number) of only \(count)")
-                }
-                try page.withUnsafeMutableBytes { try source.read(into: $0) }
-                // Turns the write-ahead mode off, so that the file is complete by itself.
-                if number == 1 { (page[18], page[19]) = (1, 1) }
-                let result = pwrite(file, page, size, (number - 1) * size)
+            func write(_ page: Page, as number: Int) throws {
+                let result = pwrite(file, page.bytes, size, (number - 1) * size)
                 guard result == size else {
                     throw StorageError(cannot: "write", path, code: result < 0 ? errno : ENOSPC)
                 }
-                if written % (bytesPerSync / size) == 0, fdatasync(file) != 0 {
+            }
+            var page = Page(bytes: [UInt8](repeating: 0, count: size))
+            var first = page
+            var used = UsedPages()
+            while source.remaining > 0 {
+                let number = Int(try source.read(UInt32.self))
+                guard number <= count, used.insert(number) else {
+                    throw StorageError(.damaged, "the snapshot has the impossible page \(number) of \(count)")
+                }
+                try page.bytes.withUnsafeMutableBytes { try source.read(into: $0) }
+                if number == 1 { first = page } else { try write(page, as: number) }
+                if used.count % (bytesPerSync / size) == 0, fdatasync(file) != 0 {
                     throw StorageError(cannot: "sync", path)
                 }
             }
+            let missing = UsedPages.count(through: count, pageSize: size) - used.count
+            guard used.contains(1), try first.number(at: 28) == count, try [0, first.number(at: 36)].contains(missing)
+            else { throw StorageError(.damaged, "the snapshot has \(used.count) of \(count) pages") }
+            if missing > 0 { try used.listFreePages(in: &first, write: write) }
+            // Turns the write-ahead mode off, so that the file is complete by itself.
+            (first.bytes[18], first.bytes[19]) = (1, 1)
+            try write(first, as: 1)
         }
 
-        /// Writes the commit that `connection` has pinned. `check` is called now and then, and throws to stop.
-        static func write(_ connection: RawConnection, to sink: SnapshotSink, check: () throws -> Void) throws {
+        /// Writes the commit that `connection` has pinned.
+        /// - Parameters:
+        ///   - pages: The pages to write; nil for all.
+        ///   - check: Called now and then, and throws to stop.
+        static func write(
+            _ connection: RawConnection, pages: UsedPages? = nil, to sink: SnapshotSink, check: () throws -> Void
+        ) throws {
             let size = try connection.run("PRAGMA page_size")
             try sink.write(magic)
             for number in [1, size, try connection.run("PRAGMA page_count")] {
                 try sink.write(UInt32(clamping: number))
             }
-            let stream = PageStream(sink)
+            let stream = PageStream(sink, pages: pages)
             try PageStream.$current.withValue(stream) {
                 let target = try RawConnection("file:/raft-pages?vfs=\(PageStream.fileSystem)", isReadOnly: false)
                 defer { target.close() }
@@ -133,13 +144,19 @@
         @TaskLocal static var current: PageStream?
 
         private let sink: SnapshotSink
+        private let pages: UsedPages?
         private(set) var failure: (any Error)?
 
-        init(_ sink: SnapshotSink) { self.sink = sink }
+        init(_ sink: SnapshotSink, pages: UsedPages?) {
+            self.sink = sink
+            self.pages = pages
+        }
 
         private func write(_ page: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
+            let number = Int(offset) / page.count + 1
+            guard pages?.contains(number) != false else { return SQLITE_OK }
             do {
-                try sink.write(UInt32(clamping: offset / Int64(page.count) + 1))
+                try sink.write(UInt32(clamping: number))
                 try sink.write(page)
                 return SQLITE_OK
             } catch {
