@@ -79,6 +79,33 @@ struct StoredNodeTests {
 
     // MARK: One node
 
+    @Test("A state machine that waits for its disk answers stale reads, unless it may have gone back (C13, R8)")
+    func staleReadsWhileHalted() async throws {
+        let halted = RaftCondition("a halt") { $0.halt != nil }
+        try await live(adding: [5]) { node in
+            try await node.compact()
+            _ = try await node.propose(6)
+            disk.fail(.commit, with: StorageError(.full, "no space left"))
+            _ = try? await node.propose(7)
+            try await node.wait(for: halted)
+            #expect(try await node.query(0, .stale) == [5, 6])
+            #expect(await #expect(throws: RaftError.self) { try await node.query(0) }?.code == .halted)
+        }
+        disk.cutPower()
+        let node = try await start()
+        try await node.wait(for: halted)
+        #expect(await #expect(throws: RaftError.self) { try await node.query(0, .stale) }?.code == .halted)
+        await node.shutdown()
+    }
+
+    @Test("A state machine that has halted for good answers no stale read (C11)")
+    func noStaleReadsAfterFailure() async throws {
+        try await live(adding: [5]) { node in
+            _ = try? await node.propose(StoredList.poison)
+            #expect(await #expect(throws: RaftError.self) { try await node.query(0, .stale) }?.code == .halted)
+        }
+    }
+
     @Test("A snapshot syncs the state and copies nothing, and a power cut loses no write (C14, S11)")
     func powerCut() async throws {
         try await live(adding: [1, 2]) { node in

@@ -82,7 +82,8 @@ public struct RaftStatus: Hashable, Sendable {
     /// The entry before which the state machine has halted, and the reason; nil while the state machine works (rule
     /// C11).
     ///
-    /// A halted state machine applies no commands and answers no reads. The node votes and stores entries as before.
+    /// A halted state machine applies no commands and answers no reads, except stale ones if the halt is temporary.
+    /// The node votes and stores entries as before.
     public var halt: Halt?
     /// The reason why the node stopped itself; nil while it runs.
     public var failure: String?

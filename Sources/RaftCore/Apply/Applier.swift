@@ -121,6 +121,9 @@ struct ApplierState {
         _modify { yield &replicated.sessions }
     }
 
+    /// Whether the state machine waits for its disk, and still has the state of its last commit (rule C13).
+    var isHaltedForNow: Bool { condition == .halted && postponed != nil && !isUnconfirmed }
+
     /// Whether new requests must wait.
     var isWaiting: Bool { isRestoring || isAwaitingState || isPaused }
 }
@@ -382,7 +385,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             }
             guard !state.isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
             // By now the driver knows of the halt. Its error names the leader.
-            guard state.condition != .halted else { return report(.unproven(read)) }
+            let isExempt = read.acceptsHalt && state.isHaltedForNow
+            guard isExempt || state.condition != .halted else { return report(.unproven(read)) }
             // Take the state first, and then check the clock again (rule R4).
             let seen = machine
             switch gate?.verdict(on: proof) ?? .holds {

@@ -3,7 +3,7 @@ package import RaftTracing
 /// A read of the state machine's state. It ends exactly once (rule R3).
 package class MachineRead: @unchecked Sendable {
     // Unchecked, because the class is open to a typed subclass, which holds nothing but an immutable completion.
-    // `client` is set only before the read is posted.
+    // The variables are set only before the read is passed to another queue.
     package let kind: ReadKind
     /// The trace that the read belongs to; nil if it is not traced.
     package let trace: TraceContext?
@@ -11,6 +11,8 @@ package class MachineRead: @unchecked Sendable {
     let mayAskLeader: Bool
     /// The connection that the read comes from, for its turn on the threads of a state on disk.
     @exclusivity(unchecked) final var client: ReaderPool.Client = nil
+    /// Whether a state machine that has halted for now may answer (rule C13).
+    @exclusivity(unchecked) final var acceptsHalt = false
 
     package init(_ kind: ReadKind, trace: TraceContext? = nil, mayAskLeader: Bool = false) {
         self.kind = kind

@@ -164,12 +164,13 @@ final class PendingCalls {
     func admit(_ read: MachineRead, as kind: ReadKind, _ engine: inout RaftEngine, at now: Instant) -> Input? {
         if let refusal, kind != .anyAge || !hasState {
             fail(read, refusal)
-        } else if engine.halt != nil {
+        } else if engine.halt != nil, kind != .anyAge || !engine.isReadableWhileHalted {
             fail(read, errors.error(for: .halted, engine, at: now))
         } else if reads.count + applyQueue.count >= limit {
             fail(read, .tooManyCalls)
         } else if kind == .anyAge, !engine.isWitness {
             if engine.hasCaughtUp {
+                read.acceptsHalt = engine.isReadableWhileHalted
                 applyQueue.submit(.read(read, .round), &engine)
             } else {
                 fail(read, errors.notCaughtUp)

@@ -21,7 +21,11 @@ extension Driver {
             case .applyLater(let delay, _): applyQueue.resume(after: delay, on: host)
             case .entryMissing(let index): try snapshots.expectCover(of: index, engine)
             case .unproven(let read):
-                if let input = calls.admit(read, as: .linearizable, &engine, at: now) { step(input) }
+                // A read of any age may have been admitted before the halt was known.
+                let mayRepeat = read.kind == .anyAge && !read.acceptsHalt && engine.isReadableWhileHalted
+                if let input = calls.admit(read, as: mayRepeat ? .anyAge : .linearizable, &engine, at: now) {
+                    step(input)
+                }
             case .timerEnded(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
             case .logTime(let completion): completion(.success(.nanoseconds(engine.logTime(at: now))))

@@ -10,6 +10,16 @@ extension RaftEngine {
         return applySubmitted >= max(joined, commitAtStart)
     }
 
+    /// Whether the state machine has halted only until its state can be written, and had caught up before (rule C13).
+    var isReadableWhileHalted: Bool { isCopyableWhileHalted && appliedIndex >= commitAtStart }
+
+    /// Whether the state machine has halted only until its state can be written, and has the state with which this
+    /// node became a member. That is enough for a backup, because a backup names its entry.
+    var isCopyableWhileHalted: Bool {
+        guard halt?.isTemporary == true, let joined = configurations.firstNamed else { return false }
+        return appliedIndex >= joined
+    }
+
     /// Whether this node has caught up, but would not know that after a restart.
     var isCatchUpUnrecorded: Bool { hasCaughtUp && hard.commitHint < configurations.firstNamed ?? .zero }
 
