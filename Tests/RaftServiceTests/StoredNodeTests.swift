@@ -1,7 +1,7 @@
 import Dispatch
 import FoundationEssentials
 import RaftMemory
-import RaftService
+@testable import RaftService
 import RaftTracing
 import TestHelpers
 import Testing
@@ -223,6 +223,61 @@ struct StoredNodeTests {
         #expect(disk.numbers == [1, 2, 3])
         try await live(in: "new", adding: [4])
         #expect(disk.numbers == [1, 2, 4])
+    }
+
+    @Test("A backup takes no snapshot, and a stale one is given while the disk is full (S11, C13)")
+    func backupOnFullDisk() async throws {
+        let file = directory.path + "/backup"
+        try await live(adding: [1, 2]) { node in
+            disk.fail(.commit, with: StorageError(.full, "no space left"))
+            _ = try? await node.propose(3)
+            var bytes = Data()
+            try await node.backup(.stale).write { bytes += $0 }
+            try bytes.write(to: URL(filePath: file))
+            #expect(await node.status().snapshotIndex == .zero)
+        }
+        disk.fail(.commit, with: nil)
+        var recovery = RaftRecovery(StoredList(disk), as: 1, storage: storage("new"))
+        recovery.addresses = ["memory:1"]
+        try recovery.restore(from: file)
+        try await live(in: "new", adding: [4])
+        #expect(disk.numbers == [1, 2, 4])
+    }
+
+    @Test(
+        "Clients read large backups of one state at their own pace, and finished ones make way (S11, Q1)",
+        arguments: [false, true])
+    func streamedBackups(areInStep: Bool) async throws {
+        try await live(adding: [1]) { node in
+            disk.change { $0.committed.numbers = (0..<800_000).map { $0 << 40 } }
+            let bodies = BackupBodies(raft: node, idleTimeoutWhenFull: .max)
+            @Sendable func open() async throws -> SnapshotID {
+                try await withCheckedContinuation { done in bodies.openCopy { done.resume(returning: $0) } }.get().id
+            }
+            func read(_ id: SnapshotID, at offset: UInt64) async throws -> [UInt8] {
+                try await withCheckedContinuation { done in
+                    bodies.read(id, at: offset, count: 1_000_000, hasRoom: { true }) { done.resume(returning: $0) }
+                }.get()
+            }
+            let id = try await open()
+            try #require(try await open() == id && id.size > 5_000_000)
+            // The views keep their state.
+            disk.change { $0.committed.numbers = [] }
+            let offsets = Array(stride(from: 0, to: id.size, by: 1_000_000))
+            let inTurn = [0, 1].flatMap { client in offsets.map { (offset: $0, client: client) } }
+            var checksums: [UInt32] = [0, 0]
+            for (offset, client) in areInStep ? inTurn.sorted(by: { $0.offset < $1.offset }) : inTurn {
+                let bytes = try await read(id, at: offset)
+                checksums[client] = bytes.withUnsafeBytes { SnapshotBody.checksum(checksums[client], $0) }
+            }
+            #expect(checksums == [id.checksum, id.checksum])
+            #expect(await #expect(throws: RaftError.self) { try await read(id, at: 0) }?.code == .snapshotFailed)
+            for number in 1...4 {
+                _ = try await node.propose(number)
+                #expect(await eventually { (try? await open()) != nil })
+            }
+            #expect(bodies.count == 4)
+        }
     }
 
     // MARK: Three nodes

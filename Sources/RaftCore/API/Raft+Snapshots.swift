@@ -33,12 +33,11 @@ extension Raft {
 
     /// Callback variant of ``snapshot()`` and ``compact()``. The callback runs on the driver's queue and must not
     /// block.
-    /// - Parameter withBody: Whether a state on disk is copied, for a backup.
     package func takeSnapshot(
-        compacting: Bool = false, withBody: Bool = false,
+        compacting: Bool = false,
         completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
     ) {
-        driver.submit(.snapshot(compacts: compacting, needsBody: withBody, completion))
+        driver.submit(.snapshot(compacts: compacting, completion))
     }
 
     /// Opens the body of a snapshot that this node has, for a backup.

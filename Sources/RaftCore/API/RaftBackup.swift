@@ -3,44 +3,53 @@ import Synchronization
 
 /// The state of a cluster at one log index, from which the command `restore` can make a new cluster (rule Q1).
 ///
-/// `write(to:)` of the module `RaftService` makes the backup file. The value keeps a snapshot file open, also after a
-/// newer snapshot has replaced it, so release it soon. A node has at most four at a time.
+/// `write(to:)` of the module `RaftService` makes the backup file. The value keeps a snapshot file open, or an old
+/// commit of a state on disk, so release it soon. A node has at most four at a time.
 public struct RaftBackup: Sendable {
     package let snapshot: Snapshot
     package let clusterName: String
     package let node: NodeID
     /// The name of the state machine in the settings of a daemon; empty if unknown.
     package var machine = ""
-    fileprivate let body: BackupBody
+    package let body: Body
+
+    package enum Body: Sendable {
+        case file(BackupBody)
+        case copy(StateCopy)
+    }
 
     /// The last log index that the backup contains.
     public var index: LogIndex { snapshot.last.index }
-
-    /// Returns `count` bytes of the snapshot's body from `offset` on; fewer only at the end.
-    package func read(at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8] {
-        try await body.use { try $0.read(at: offset, count: count) }
-    }
 }
 
 extension Raft {
     /// Takes a snapshot of this node's state, and returns it as a backup. Any member with a state machine can do this.
     ///
+    /// A state on disk is read from its database, and no file is written (rule S11).
+    ///
     /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as ``query(_:_:)`` does; `snapshotFailed`; `overloaded` if four backups are open.
     public func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup {
-        let place = try BackupPlace(in: openBackups)
         try await withCheckedContinuation { continuation in
             read(guarantee, trace: nil) { continuation.resume(returning: $0.map { _ in }) }
         }.get()
+        if isStored {
+            let copy = try await withCheckedContinuation { continuation in
+                copyState { continuation.resume(returning: $0) }
+            }.get()
+            return RaftBackup(
+                snapshot: copy.snapshot, clusterName: host.clusterName, node: host.node, body: .copy(copy))
+        }
+        let place = try BackupPlace(in: openBackups)
         var attempts = 3
         while true {
             let snapshot = try await withCheckedContinuation { continuation in
-                takeSnapshot(withBody: true) { continuation.resume(returning: $0.map(\.snapshot)) }
+                takeSnapshot { continuation.resume(returning: $0.map(\.snapshot)) }
             }.get()
             let body = BackupBody(of: snapshot.id, in: self, place: place)
             do {
                 try await body.use { _ in }
-                return RaftBackup(snapshot: snapshot, clusterName: host.clusterName, node: host.node, body: body)
+                return RaftBackup(snapshot: snapshot, clusterName: host.clusterName, node: host.node, body: .file(body))
             } catch {
                 // A newer snapshot may have replaced this one before it was opened.
                 attempts -= 1
@@ -74,7 +83,7 @@ final class BackupPlace: Sendable {
 }
 
 /// The file of a snapshot, with a queue for its reads, which block.
-private final class BackupBody: Sendable {
+package final class BackupBody: Sendable {
     private let id: SnapshotID
     private let queue: any SerialQueue
     private let place: BackupPlace
@@ -95,6 +104,11 @@ private final class BackupBody: Sendable {
         let reader = reader.withLock { $0 }
         queue.schedule(ClosureJob { withExtendedLifetime(reader) {} })
         queue.stop()
+    }
+
+    /// Returns `count` bytes of the snapshot's body from `offset` on; fewer only at the end.
+    package func read(at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8] {
+        try await use { try $0.read(at: offset, count: count) }
     }
 
     /// Runs `body` on the queue. The first call opens the file.

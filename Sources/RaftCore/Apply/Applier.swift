@@ -11,6 +11,8 @@ enum ApplyRequest: Sendable {
     case read(MachineRead, ReadProof)
     /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
+    /// End the call with a view of a state on disk, for a backup.
+    indirect case copy(CopyRequest)
     /// Sync a state on disk, which must have this entry. The closure gets the reason for a failure, or nil.
     case sync(through: LogIndex, @Sendable (String?) -> Void)
     /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.
@@ -363,6 +365,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         switch order {
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
+        case .copy(let request): request.completion(.failure(.shuttingDown))
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .beat, .goOn, .finish: break
         }
     }
@@ -407,6 +410,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                                 machine: $0, sessions: state.sessions, applied: state.applied)
                         }
                     })
+        case .copy(let request): request.end(in: state) { try machine.snapshot() }
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin):
             guard state.condition != .failed else { return }

@@ -26,6 +26,9 @@ extension Driver {
                 if let input = calls.admit(read, as: mayRepeat ? .anyAge : .linearizable, &engine, at: now) {
                     step(input)
                 }
+            case .copy(let request):
+                guard phase == .running else { return mail.refuse() }
+                if let request = request.admitted(by: engine) { applyQueue.submit(.copy(request), &engine) }
             case .timerEnded(let outcome):
                 applyQueue.timer.end(outcome, engine.options, tracer: observer.tracer, at: now)
             case .logTime(let completion): completion(.success(.nanoseconds(engine.logTime(at: now))))

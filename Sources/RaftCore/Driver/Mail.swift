@@ -21,6 +21,7 @@ enum Mail: Sendable {
     /// This read could not run. Either the lease has ended, so that a quorum must confirm the read (rule R4), or the
     /// state machine has halted.
     case unproven(MachineRead)
+    indirect case copy(CopyRequest)
     /// The command of the state machine's timer has ended, or was not proposed.
     indirect case timerEnded(TimerOutcome)
     case logTime(@Sendable (Result<Duration, RaftError>) -> Void)
@@ -40,6 +41,7 @@ enum Mail: Sendable {
         switch self {
         case .call(_, let call): call.completion(.failure(.shuttingDown))
         case .unproven(let read): read.fail(.shuttingDown)
+        case .copy(let request): request.completion(.failure(.shuttingDown))
         case .logTime(let completion): completion(.failure(.shuttingDown))
         case .subscribe(let subscriber, _): subscriber.finish()
         case .stop(let completion): completion()

@@ -7,7 +7,7 @@ public protocol SnapshotView: Sendable {
     /// may take long.
     ///
     /// Equal states should give equal bytes on all nodes. A new leader can then continue the transfer of the former
-    /// leader.
+    /// leader. A view of a ``StoredStateMachine`` is written twice for a backup, and must give the same bytes again.
     func write(to sink: SnapshotSink) throws
 
     /// Writes the bytes from which the digest of the state is computed, to compare members. Default: the snapshot.

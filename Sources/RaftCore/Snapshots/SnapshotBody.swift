@@ -15,16 +15,29 @@ package enum SnapshotBody {
         _ view: any SnapshotView, record: [UInt8] = [], as snapshot: Snapshot, to writer: any SnapshotWriter,
         willWrite: (Int) throws -> Void = { _ in }
     ) throws -> Snapshot {
+        let snapshot = try encode(view, record: record, as: snapshot) { piece in
+            try willWrite(piece.count)
+            try writer.append(piece)
+        }
+        try writer.finish(as: snapshot)
+        return snapshot
+    }
+
+    /// Passes the body of a snapshot to `output`, in pieces.
+    /// - Returns: `snapshot` with its size and checksum.
+    static func encode(
+        _ view: any SnapshotView, record: [UInt8], as snapshot: Snapshot,
+        to output: (UnsafeRawBufferPointer) throws -> Void
+    ) throws -> Snapshot {
         var snapshot = snapshot
-        try withoutActuallyEscaping(willWrite) { willWrite in
+        try withoutActuallyEscaping(output) { output in
             let sink = SnapshotSink(version: snapshot.configuration.membership.machineVersion) { bytes in
                 // A view may pass its whole state at once.
                 for start in stride(from: 0, to: bytes.count, by: SnapshotPace.pieceBytes) {
                     let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(SnapshotPace.pieceBytes))
-                    try willWrite(piece.count)
                     snapshot.checksum = checksum(snapshot.checksum, piece)
                     snapshot.size += UInt64(piece.count)
-                    try writer.append(piece)
+                    try output(piece)
                 }
             }
             try sink.write(magic)
@@ -37,7 +50,6 @@ package enum SnapshotBody {
             try view.write(to: sink)
             try sink.flush()
         }
-        try writer.finish(as: snapshot)
         return snapshot
     }
 

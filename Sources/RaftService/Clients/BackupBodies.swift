@@ -2,7 +2,7 @@ import RaftClient
 import RaftCore
 import Synchronization
 
-/// The open bodies of snapshots that clients read as backups.
+/// The open bodies of snapshots that clients read as backups: files, or copies of a state on disk.
 ///
 /// An open body stays readable after a newer snapshot has replaced it. It is closed when no client has read from it for
 /// a minute. The number of bodies is limited. When the limit is reached, a new backup replaces one that has not been
@@ -12,6 +12,8 @@ final class BackupBodies<Machine: StateMachine>: Job {
         var id: SnapshotID
         var reader: any SnapshotReader
         var lastRead: Instant
+
+        var copy: CopyReader? { reader as? CopyReader }
     }
 
     static var most: Int { 4 }
@@ -41,6 +43,28 @@ final class BackupBodies<Machine: StateMachine>: Job {
         onQueue { bodies in completion(Result { () throws(RaftError) in _ = try bodies.openFile(of: id) }) }
     }
 
+    /// Copies a state on disk for a new backup.
+    func openCopy(completion: @escaping @Sendable (Result<Snapshot, RaftError>) -> Void) {
+        onQueue { bodies in
+            // An abandoned copy holds one of the node's places.
+            do throws(RaftError) { try bodies.makeRoom(bodies.raft.now) } catch { return completion(.failure(error)) }
+            bodies.raft.copyState { result in
+                bodies.onQueue { bodies in completion(Result { () throws(RaftError) in try bodies.add(result.get()) }) }
+            }
+        }
+    }
+
+    private func add(_ copy: StateCopy) throws(RaftError) -> Snapshot {
+        let (id, now) = (copy.snapshot.id, raft.now)
+        // A small body stays in memory as a whole, so its clients can share it.
+        if id.size <= CopyReader.keptBytes, knownReader(of: id, at: 0) != nil { return copy.snapshot }
+        try makeRoom(now)
+        let body = Body(id: id, reader: CopyReader(copy), lastRead: now)
+        state.withLock { $0.bodies.append(body) }
+        raft.timedQueue.schedule(self, at: now + idleTimeout)
+        return copy.snapshot
+    }
+
     func read(
         _ id: SnapshotID, at offset: UInt64, count: Int, hasRoom: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void
@@ -52,7 +76,10 @@ final class BackupBodies<Machine: StateMachine>: Job {
         onQueue { bodies in
             completion(
                 Result { () throws(RaftError) in
-                    let reader = try bodies.reader(of: id)
+                    let reader =
+                        if let known = bodies.knownReader(of: id, at: offset) { known } else {
+                            try bodies.openFile(of: id)
+                        }
                     guard hasRoom() else {
                         throw RaftError(
                             .overloaded,
@@ -61,7 +88,7 @@ final class BackupBodies<Machine: StateMachine>: Job {
                     do {
                         return try reader.read(at: offset, count: count)
                     } catch {
-                        bodies.raft.reportDamage(of: id, error)
+                        if !(reader is CopyReader) { bodies.raft.reportDamage(of: id, error) }
                         throw RaftError(.snapshotFailed, "snapshot \(id) cannot be read: \(error)")
                     }
                 })
@@ -77,15 +104,20 @@ final class BackupBodies<Machine: StateMachine>: Job {
         serialQueue.schedule(BackupJob { body(self) })
     }
 
-    private func reader(of id: SnapshotID) throws(RaftError) -> any SnapshotReader {
+    /// Returns an open body that can be read at `offset`.
+    ///
+    /// Backups of the same state have the same identity, but a copy cannot go back. So each client has one, and gets
+    /// the nearest copy that has not given this chunk yet. A copy that no client reads would keep its view.
+    private func knownReader(of id: SnapshotID, at offset: UInt64) -> (any SnapshotReader)? {
         let now = raft.now
-        let known = state.withLock { state -> (any SnapshotReader)? in
-            guard let at = state.bodies.firstIndex(where: { $0.id == id }) else { return nil }
+        return state.withLock { state -> (any SnapshotReader)? in
+            let starts = state.bodies.map { $0.copy?.earliest ?? 0 }
+            let usable = starts.indices.filter { state.bodies[$0].id == id && starts[$0] <= offset }
+            let fresh = usable.filter { state.bodies[$0].copy?.hasRead(at: offset) != true }
+            guard let at = (fresh.isEmpty ? usable : fresh).max(by: { starts[$0] < starts[$1] }) else { return nil }
             state.bodies[at].lastRead = now
             return state.bodies[at].reader
         }
-        if let known { return known }
-        return try openFile(of: id)
     }
 
     /// Opens a body, also if it is open already: a damaged file is replaced by one with the same identity.
@@ -113,8 +145,11 @@ final class BackupBodies<Machine: StateMachine>: Job {
         // If this removes the last reference to a body, the file is closed on this queue.
         _ = try state.withLock { state throws(RaftError) -> Body? in
             guard state.bodies.count >= Self.most else { return nil }
-            let longest = state.bodies.indices.min { state.bodies[$0].lastRead < state.bodies[$1].lastRead }
-            guard let longest, now - state.bodies[longest].lastRead >= idleTimeoutWhenFull else {
+            let bodies = state.bodies
+            let unused = bodies.indices.filter {
+                now - bodies[$0].lastRead >= idleTimeoutWhenFull || bodies[$0].copy?.isFinished == true
+            }
+            guard let longest = unused.min(by: { bodies[$0].lastRead < bodies[$1].lastRead }) else {
                 throw RaftError(
                     .overloaded, "\(Self.most) backups are in progress, which is the limit: try again later")
             }

@@ -159,31 +159,29 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     /// Takes a snapshot and opens its body.
     /// - Parameter attempts: The number of attempts. A newer snapshot may replace one before it is opened.
     private func offer(attempts: Int, _ completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
-        raft.takeSnapshot(withBody: true) { [self] result in
+        if raft.isStored { return bodies.openCopy { [self] in completion($0.map(offer(of:))) } }
+        raft.takeSnapshot { [self] result in
             let snapshot: Snapshot
             switch result {
             case .success(let taken): snapshot = taken.snapshot
             case .failure(let error): return completion(.failure(error))
             }
             guard !snapshot.isWithoutBody else {
-                let message = "node \(raft.host.node) is a witness and has no state to back up: ask another node"
-                return raft.status { completion(.failure(RaftError(.unconfirmed, message, leader: $0.leader))) }
+                return raft.status { completion(.failure(.noStateToBackUp($0.node, leader: $0.leader))) }
             }
             bodies.open(snapshot.id) { [self] opened in
                 switch opened {
-                case .success:
-                    let name = raft.host.clusterName
-                    completion(
-                        .success(
-                            BackupOffer(
-                                snapshot: snapshot, clusterName: name, machine: machineName,
-                                node: raft.host.node)))
+                case .success: completion(.success(offer(of: snapshot)))
                 case .failure(let error) where error.code == .snapshotFailed && attempts > 1:
                     offer(attempts: attempts - 1, completion)
                 case .failure(let error): completion(.failure(error))
                 }
             }
         }
+    }
+
+    private func offer(of snapshot: Snapshot) -> BackupOffer {
+        BackupOffer(snapshot: snapshot, clusterName: raft.host.clusterName, machine: machineName, node: raft.host.node)
     }
 
     func backupChunk(

@@ -21,6 +21,8 @@
         private let path: String
         private let views: ViewCounter
         private let connection: Mutex<RawConnection>
+        /// Whether the pages were found intact. A backup writes the view twice.
+        private let isChecked = Atomic(false)
 
         init(of path: String, countedIn views: ViewCounter) throws {
             let connection = try RawConnection(ScratchFiles.uri(of: path), isReadOnly: true)
@@ -41,7 +43,8 @@
 
         func write(to sink: SnapshotSink) throws {
             try use { connection in
-                try checkPages(on: connection)
+                if !isChecked.load(ordering: .relaxed) { try checkPages(on: connection) }
+                isChecked.store(true, ordering: .relaxed)
                 let pages = try UsedPages(of: connection, check: checkIsOpen)
                 try SQLiteSnapshot.write(connection, pages: pages, to: sink, check: checkIsOpen)
             }

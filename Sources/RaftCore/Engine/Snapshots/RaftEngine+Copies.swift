@@ -1,6 +1,6 @@
 import RaftMembership
 
-// A state on disk is its own snapshot (rule S11). It is copied into a snapshot with a body only for a peer or a backup.
+// A state on disk is its own snapshot (rule S11). It is copied into a snapshot with a body only for a peer or a call.
 // That copy, like one from the leader, is the newest snapshot until one that only names the state replaces it.
 extension RaftEngine {
     /// Has the state copied for a peer that needs a snapshot. No other snapshot is taken meanwhile, so the log after
@@ -31,7 +31,7 @@ extension RaftEngine {
         snapshots.isStored && (snapshots.newest?.size ?? 0 > 0 || role == .leader && !transfers.isEmpty)
     }
 
-    /// Sets the time for `removeUnusedCopy`. Until then a backup can open the body, which then stays readable.
+    /// Sets the time for `removeUnusedCopy`.
     mutating func scheduleRemovalOfCopy() {
         if keepsCopy { times.snapshot = min(times.snapshot, now + 16 * options.electionTimeout.upperBound) }
     }

@@ -17,7 +17,7 @@ package struct SnapshotState: Hashable, Sendable {
     var lastOrder: UInt64 = 0
     /// Whether the state machine or the storage has reported that it does not support snapshots.
     var isImpossible = false
-    /// Whether the state machine keeps its state on disk. A snapshot then has a body only while a peer or a backup
+    /// Whether the state machine keeps its state on disk. A snapshot then has a body only while a peer or a call
     /// needs one (rule S11).
     package var isStored = false
     /// The value of `EngineLog.appendedBytes` when the newest snapshot was taken, or a later attempt was made that has
