@@ -34,7 +34,9 @@ final class DirectoryStorage: CompleteStorage {
     var snapshots: (any SnapshotStore)? { bodies ?? inner.snapshots }
     var place: StoragePlace? {
         let logRoom = inner.place?.logRoom
-        return StoragePlace(path: directory.path, check: { [self] in try checkPlace() }, logRoom: { logRoom?() })
+        return StoragePlace(
+            path: directory.path, check: { [self] in try checkPlace() }, logRoom: { logRoom?() },
+            space: { [path = directory.path] in DiskSpace(at: path) })
     }
 
     func openCrashCounter() -> CrashCounter? {

@@ -4,7 +4,7 @@ import RaftFiles
 import RaftTracing
 import Synchronization
 
-// Decides whether entries fit, before they are written (rules D4, D12, D14).
+// Decides whether entries fit, before they are written (rules D4, D12, D14, D15).
 //
 // Only the allocated space after the last used page is certain room. Free pages may be scattered, and a large entry
 // needs consecutive ones: only a transaction can tell whether it fits there.
@@ -112,7 +112,7 @@ extension LMDBStorage {
         // unless the state machine takes none.
         let live = try used - directory.translating { try environment.freeBytes() }
         let growth = min(max(0, live) + need, space.total / 4)
-        return space.available - max(reserve, roomForSnapshots(growingBy: growth) + reserve / 4)
+        return space.available - max(reserve, stateReserve, roomForSnapshots(growingBy: growth) + reserve / 4)
     }
 
     /// Enlarges file and map beyond what the next commits need, so that none of them waits for that. Call this after a
@@ -127,7 +127,7 @@ extension LMDBStorage {
         var copy = disk.withLock { $0 }
         guard target > copy.allocated, target + step <= options.maximumMapSize else { return }
         let refusal = try copy.extend(to: target, step: step, fault: options.faults?(.allocate)) {
-            try allowedGrowth(of: environment, used: used, need: ahead) - 2 * reserve
+            try allowedGrowth(of: environment, used: used, need: ahead) - max(2 * reserve, stateReserve)
         }
         guard refusal == 0 else { return }
         disk.withLock { if copy.allocated > $0.allocated { $0 = copy } }
@@ -153,7 +153,8 @@ extension LMDBStorage {
         guard let (environment, _) = try? usable() else { return nil }
         var status = stat()
         guard fstat(environment.descriptor, &status) == 0 else { return nil }
-        let growth = max(0, options.space(around: environment).available - reserve - roomForSnapshots(growingBy: 0))
+        let kept = max(stateReserve, reserve + roomForSnapshots(growingBy: 0))
+        let growth = max(0, options.space(around: environment).available - kept)
         return UInt64(max(0, min(options.maximumMapSize, Int(status.st_size) + growth) - reserve))
     }
 

@@ -39,6 +39,8 @@ final class LMDBStorage: CompleteStorage {
     private let state: Mutex<State>
     /// The disk space that log entries may not use (rule D4).
     let reserve: Int
+    /// The free space that the file leaves to a state on disk (rule D15).
+    let stateReserve: Int
     /// Disk space allocated ahead to the environment's file.
     let disk: Mutex<DiskReserve>
     /// The earliest time of the next compaction.
@@ -66,8 +68,9 @@ final class LMDBStorage: CompleteStorage {
         let environment = try opening.open(salvaging: context.isSalvaging)
         let groups = try directory.translating { try opening.groups(in: environment) }
         let size = try Descriptor(opening: directory.environment, O_RDONLY).size()
-        reserve = min(
-            options.reserve, options.maximumMapSize / 4, options.space(around: environment).total / 16)
+        let space = options.space(around: environment)
+        reserve = min(options.reserve, options.maximumMapSize / 4, space.total / 16)
+        stateReserve = space.reserve(atMost: context.stateReserve)
         disk = Mutex(
             DiskReserve(
                 descriptor: environment.descriptor, fileSize: Int(size), usedBytes: environment.usedBytes))

@@ -68,6 +68,8 @@ struct DiagnosisTests {
             Case("a halted follower needs a snapshot", purged.halted(3), is: "degraded 0 halted:3"),
             Case("a halted leader", three.halted(1), is: "unavailable halted:1"),
             Case("a full follower", three.full(3), is: "degraded 0 diskFull:3"),
+            Case("a short follower", three.short(3), is: "degraded 0 diskLow:3"),
+            Case("two short voters", three.short(2).short(3), is: "unavailable diskLow:2 diskLow:3"),
             Case("a full leader", three.full(1), is: "unavailable diskFull:1"),
             Case("a full disk and a lost node", three.killing(2).full(3), is: "unavailable diskFull:3 unreachable:2"),
             Case("a disk hangs", three.stalled(3), is: "degraded 0 diskStalled:3"),

@@ -41,7 +41,8 @@ struct OutputTests {
                 "roundTripNs":250000,"snapshot":{"acknowledgedBytes":400,"bytes":1000,"index":5},"state":"probe"}],\
                 "membership":{"committed":true,"index":9,"machineVersion":2,"term":2},"openSessions":3,\
                 "outdatedMembers":[],"pendingProposals":6,"purgedIndex":4,"queues":{"inbox":1,"machine":4,"reads":2,\
-                "writes":3},"role":"leader","snapshotIndex":5,"term":3,"uncommittedBytes":7,"unreachableMembers":[]}
+                "writes":3},"role":"leader","shortOfRoom":false,\
+                "snapshotIndex":5,"term":3,"uncommittedBytes":7,"unreachableMembers":[]}
                 """)
     }
 

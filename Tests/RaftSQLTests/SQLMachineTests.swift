@@ -57,6 +57,19 @@
 
     @Suite("The state machine sql")
     struct SQLMachineTests {
+        @Test(
+            "A command frees room if each of its statements is a DELETE or a DROP (D15)",
+            arguments: [
+                ("; /* a */ delete FROM t WHERE a = ';INSERT'; -- b\n DROP TABLE u;", true),
+                ("WITH a(b) AS (SELECT (1)), c AS NOT MATERIALIZED (SELECT 2) DELETE FROM t WHERE (a) IN c", true),
+                ("WITH \"delete\"(b) AS (SELECT 1) INSERT INTO t SELECT * FROM \"delete\"", false),
+                ("DELETE FROM t; INSERT INTO t VALUES (1)", false), ("/* DELETE */ UPDATE t SET a = 1", false),
+                ("CREATE TRIGGER x AFTER DELETE ON t BEGIN DELETE FROM u; END", false),
+            ])
+        func freesRoom(sql: String, isExpected: Bool) {
+            #expect(SQLMachine.freesRoom(.execute(SQLBatch(["DROP TABLE v", SQLStatement(sql)]))) == isExpected)
+        }
+
         @Test("Statements take positional and named parameters, and return rows, changes and the last row id")
         func results() throws {
             let bench = try Bench("CREATE TABLE t (a, b)")

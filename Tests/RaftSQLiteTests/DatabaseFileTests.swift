@@ -276,6 +276,21 @@
             #expect(one.metric("sqlite_database_bytes") > 3_000_000)
         }
 
+        @Test("Pages that wait in the log count against the room, and free pages for it, unless they are holes (D15)")
+        func room() throws {
+            let (one, other) = (try OpenStore(), try OpenStore())
+            func megabytes(_ open: OpenStore) throws -> Int {
+                try #require(open.store.measureDisk()).reusable / 1_000_000
+            }
+            try one.commit("CREATE TABLE old AS SELECT zeroblob(3500000); CREATE TABLE last (a)")
+            #expect(try megabytes(one) == -3)
+            one.store.releaseSpace()
+            #expect(try megabytes(one) == 0 && one.metric("sqlite_wal_bytes") == 0)
+            try one.commit("DROP TABLE old")
+            try other.store.install(source(of: one.snapshot()), records: [])
+            #expect(try megabytes(one) == 3 && megabytes(other) == 0)
+        }
+
         @Test("A read that does not return stops writes at twice the limit, until it returns")
         func stuckReader() throws {
             let one = try OpenStore(writeAheadLimit: 1 << 20)

@@ -73,6 +73,19 @@ struct GrowingAheadTests {
         #expect(fileSize == before)
     }
 
+    @Test("The log does not grow into the reserve of a state on disk (D15)", arguments: [0, 100 << 20])
+    func stateReserve(bytes: Int) throws {
+        var options = TemporaryDirectory.options { $0.diskSpace = { DiskSpace(total: 1 << 30, available: 100 << 20) } }
+        options.reserve = Self.reserve
+        var context = TemporaryDirectory.context
+        context.stateReserve = bytes
+        let storage = try LMDBStorage(
+            in: DataDirectory(place.data), context: context, tracer: .silent, options: options)
+        defer { storage.close() }
+        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1))])
+        #expect(try storage.hasRoom(forEntries: 2 * Self.reserve) == (bytes == 0))
+    }
+
     @Test("The copying thread grows the file after a copy under load (D4)")
     func copyingThread() async throws {
         let storage = try place.open(

@@ -23,6 +23,10 @@ public final class ListDisk: Sendable {
         public var rollbacks = 0
         public var snapshots = 0
         public var isOpen = false
+        /// The room on the disk; nil to have the disk of the log measured.
+        public var space: DiskSpace?
+        /// The bytes that `releaseSpace` gives back.
+        public var releasable = 0
     }
 
     private let state = Mutex(State())
@@ -116,6 +120,18 @@ public final class StoredList: StoredStateMachine {
         try disk.check(.install)
         let records = Dictionary(uniqueKeysWithValues: records.map { ($0.key, $0.value) })
         disk.change { $0.committed = ListDisk.Content(numbers: numbers, records: records) }
+    }
+
+    /// Pretends that 0 frees room.
+    public static func freesRoom(_ number: Int) -> Bool { number == 0 }
+
+    public func measureDisk() -> DiskSpace? { disk.now.space }
+
+    public func releaseSpace() {
+        disk.change { state in
+            let bytes = exchange(&state.releasable, with: 0)
+            state.space?.available += bytes
+        }
     }
 
     public func makeTemporary() -> StoredList { StoredList() }

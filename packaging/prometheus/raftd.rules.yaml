@@ -62,10 +62,10 @@ groups:
           description: Unless it was added as a learner, it has lost its data. Check its disk, and run raftctl member promote.
 
       - alert: RaftDiskFull
-        expr: raft_disk_full == 1
+        expr: raft_disk_full == 1 or raft_disk_short == 1
         labels: { severity: critical }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full"
+          summary: "The disk of {{ $labels.instance }} is full, or short of room"
           description: Free some space, or enlarge the disk. Delete nothing in the data directory.
 
       - alert: RaftDiskSlow

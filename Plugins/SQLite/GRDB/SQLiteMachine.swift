@@ -57,6 +57,11 @@
         /// it.
         static func date(of command: Command) -> Date?
 
+        /// Returns whether a command is accepted while the disks are short of room (rule D15). Default: false.
+        ///
+        /// Return true for commands that delete.
+        static func freesRoom(_ command: Command) -> Bool
+
         /// Changes the state with which a new cluster begins, after a restore or a recovery (rule Q1). Default: does
         /// nothing.
         ///
@@ -79,6 +84,7 @@
     extension SQLiteMachine {
         public func nextTimer(in db: Database) throws -> CommandTimer<Command>? { nil }
         public static func date(of command: Command) -> Date? { nil }
+        public static func freesRoom(_ command: Command) -> Bool { false }
         public func beginNewCluster(in db: Database, at date: Date) throws {}
         public static func prepare(_ db: Database) throws {}
         public static var name: String { String(describing: Self.self) }

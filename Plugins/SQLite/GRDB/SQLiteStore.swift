@@ -59,6 +59,7 @@
         public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
         public static var usesTime: Bool { Machine.usesTime }
         public static func version(of command: Command) -> Int { Machine.version(of: command) }
+        public static func freesRoom(_ command: Command) -> Bool { Machine.freesRoom(command) }
         public var metrics: [StateMachineMetric] { database.metrics }
 
         // MARK: Commands
@@ -167,6 +168,8 @@
         }
 
         public func sync() throws { try database.sync() }
+        public func measureDisk() -> DiskSpace? { database.measureDisk() }
+        public func releaseSpace() { database.releaseSpace() }
         public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
         public func makeTemporary() -> SQLiteStore { SQLiteStore(machine, in: database.makeTemporary()) }
         public func close() { database.close() }

@@ -131,6 +131,12 @@
             try database.inspect { try AcceptedVersions(in: $0.raw) }
         }
 
+        /// Returns whether all statements are `DELETE` or `DROP`. Commands without statements need next to no room.
+        public static func freesRoom(_ command: SQLCommand) -> Bool {
+            guard case .execute(let batch) = command else { return true }
+            return batch.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
+        }
+
         // MARK: Queries
 
         public func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {
@@ -161,6 +167,8 @@
         }
 
         public func sync() throws { try database.sync() }
+        public func measureDisk() -> DiskSpace? { database.measureDisk() }
+        public func releaseSpace() { database.releaseSpace() }
         public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
         public func makeTemporary() -> SQLMachine { SQLMachine(database.makeTemporary(), options) }
         public func close() { database.close() }

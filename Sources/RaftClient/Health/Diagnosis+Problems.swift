@@ -95,6 +95,12 @@ extension Diagnosis {
                 .diskFull, .critical, saying: "node \(id) cannot store entries, because its disk is full",
                 advice: "free some space outside its data directory, or shorten its log; it resumes by itself",
                 run: compact)
+        } else if status.isShortOfRoom {
+            add(
+                .diskLow, isQuorumShort ? .critical : .warning,
+                saying: "node \(id) is short of room: its disk has less than raft.diskReserve free",
+                advice: "delete data in small parts, grow its volume, or free some space outside its data directory",
+                run: "df -h")
         } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {
             // Not `compact`: it first writes a snapshot, which can fill the disk.
             add(

@@ -37,6 +37,9 @@ package struct Diagnosis: Sendable {
             if let report, report.status.isDiskFull || report.isDiskStalled { return false }
             return silence == nil && state != .stopped && !hasLostData
         }
+
+        /// Whether it also has room for a state that grows (rule D15).
+        var hasRoom: Bool { stores && report?.status.isShortOfRoom != true }
     }
 
     package private(set) var level = Level.unavailable
@@ -136,11 +139,13 @@ package struct Diagnosis: Sendable {
 
     var hasQuorum: Bool { spareVoters { $0.silence == nil && !$0.hasLostData } >= 0 }
 
+    var isQuorumShort: Bool { spareVoters(\.hasRoom) < 0 }
+
     /// The number of members that may fail. A voter that is behind does not count, because writes would wait for it.
     /// One voter must be left that can lead, which a witness and a node with a halted state machine cannot.
     private var tolerance: Int {
         func isCurrent(_ row: Row) -> Bool {
-            row.stores && ([.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready)
+            row.hasRoom && ([.unknown, .halted].contains(row.state) ? !row.isBehindLeader : row.state == .ready)
         }
         let successors = members.count {
             isCurrent($0) && $0.state != .halted && !$0.record.isWitness && membership.voters.contains($0.id)
@@ -163,6 +168,8 @@ package struct Diagnosis: Sendable {
         let status = view.leader?.status
         if status?.halt != nil { return ("the state machine of its leader, node \(leader), has halted", nil) }
         if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
-        return spareVoters(\.stores) < 0 ? ("too few voters can store entries", nil) : nil
+        if spareVoters(\.stores) < 0 { return ("too few voters can store entries", nil) }
+        return isQuorumShort
+            ? ("too many voters are short of room, so it takes only commands that free room", nil) : nil
     }
 }

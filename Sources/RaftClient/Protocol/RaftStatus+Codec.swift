@@ -42,7 +42,7 @@ extension RaftStatus {
             for id in nodes { writer.write(id.rawValue) }
         }
         writer.write(UInt32(clamping: availableVersion ?? 0))
-        let flags = [failure != nil, isDiskFull, halt != nil, library != nil, halt?.isTemporary == true]
+        let flags = [failure != nil, isDiskFull, halt != nil, library != nil, halt?.isTemporary == true, isShortOfRoom]
         writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
         if let failure { writer.writeString(failure) }
         if let halt {
@@ -88,8 +88,9 @@ extension RaftStatus {
         let version: UInt32 = try reader.read()
         availableVersion = version == 0 ? nil : Int(version)
         let flags: UInt8 = try reader.read()
-        guard flags < 16 || flags & ~11 == 20 else { throw .outOfBounds(reader.offset - 1) }
+        guard flags < 64, flags & 20 != 16 else { throw .outOfBounds(reader.offset - 1) }
         isDiskFull = flags & 2 != 0
+        isShortOfRoom = flags & 32 != 0
         if flags & 1 != 0 { failure = try reader.readString() }
         if flags & 4 != 0 { halt = Halt(index: LogIndex(try reader.readBounded()), reason: try reader.readString()) }
         halt?.isTemporary = flags & 16 != 0

@@ -41,6 +41,11 @@ public struct RaftOptions: Hashable, Sendable {
     public var maximumCommandBytes = 4 << 20
     /// The most bytes of recent entries in memory.
     public var cacheBytes = 32 << 20
+    /// The room that a ``StoredStateMachine`` keeps free on its disk, but at most an eighth of it; 0 for none.
+    ///
+    /// With less, the member is short of room. While too many are, only commands that free room are accepted (rule
+    /// D15).
+    public var diskReserve = 256 << 20
 
     // MARK: Snapshots
 
@@ -131,6 +136,7 @@ public struct RaftOptions: Hashable, Sendable {
         try require((0...100).contains(leaseDrift), "leaseDrift must be between 0 and 100")
         try require((1...(1 << 28)).contains(maximumCommandBytes), "maximumCommandBytes must be between 1 and 2^28")
         try require(cacheBytes >= 1 << 16, "cacheBytes must be at least 65536")
+        try require(diskReserve >= 0, "diskReserve must not be negative")
         try require(
             [snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned, snapshotRate].allSatisfy { $0 >= 0 },
             "snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned and snapshotRate must not be negative")

@@ -79,6 +79,10 @@ public struct RaftStatus: Hashable, Sendable {
     /// Whether the disk is full. The node takes no proposals and hands leadership over, until there is space again
     /// (rule D4).
     public var isDiskFull = false
+    /// Whether the state on disk has less room than ``RaftOptions/diskReserve`` (rule D15).
+    ///
+    /// The node hands leadership over. While too many voters are short, only commands that free room are accepted.
+    public var isShortOfRoom = false
     /// The entry before which the state machine has halted, and the reason; nil while the state machine works (rule
     /// C11).
     ///
@@ -262,6 +266,7 @@ extension RaftStatus: CustomStringConvertible {
             "node \(node) is \(role.rawValue) in term \(term), \(leader), commit \(commitIndex), "
             + "applied \(appliedIndex), last \(lastIndex), \(members)\(open)"
         if isDiskFull { text += ", disk full" }
+        if isShortOfRoom { text += ", short of room" }
         if let halt { text += ", state machine halted before entry \(halt.index)" }
         if let failure { text += ", stopped: \(failure)" }
         return text

@@ -61,6 +61,8 @@ extension MachineApplier {
             throw FailedCommand(reason: failed.reason, proposal: nil)
         }
         (state.failures, state.postponed) = (0, nil)
+        // Before the answers, so that the next command of a caller finds the result.
+        if let next = state.nextMeasurement, now >= next { measureDisk(mayRelease: !state.isShort) }
         if wantsDigest { beginDigest(at: state.replicated.last) }
         streams.stateReplaced()
         sendAnswers()
@@ -146,13 +148,33 @@ extension MachineApplier {
         }
     }
 
-    // MARK: A disk that is full or locked
+    // MARK: A disk that is short of room, full or locked
+
+    /// Tells the engine if the state has become short of room, or has room again (rule D15).
+    /// - Parameter mayRelease: Whether a state that is short is first asked to give space back, which takes time.
+    func measureDisk(mayRelease: Bool) {
+        guard let store, !state.isRestoring, !state.isWitness, state.condition != .failed else { return }
+        func measure() -> Bool? {
+            let space = store.measureDisk() ?? storage.place?.space()
+            return space?.isShort(ofReserve: options.diskReserve, wasShort: state.isShort)
+        }
+        guard var isShort = measure() else { return }
+        if isShort, mayRelease {
+            store.releaseSpace()
+            isShort = measure() ?? true
+        }
+        state.nextMeasurement = now + 5_000_000
+        if isShort != state.isShort { report(.input(.stateRoomMeasured(isShort: isShort))) }
+        state.isShort = isShort
+    }
 
     /// Has the entries up to `index` applied again later. At first their callers and all other requests wait. After
     /// 150 ms the state machine counts as halted until an attempt succeeds, so that another node serves the clients.
     func postpone(through index: LogIndex, _ waiters: WaiterQueue, because cause: any Error) {
         let delay: UInt64 = min(10_000_000 << min(state.failures, 7), 1_000_000_000)
         state.failures += 1
+        // The batch that was undone may still take all the room.
+        if (cause as? StorageError)?.code == .full { store?.releaseSpace() }
         report(.input(.applied(through: min(state.applied, index))))
         guard state.failures <= 4 else {
             haltForNow(before: state.applied.next, because: cause, for: delay)

@@ -27,6 +27,8 @@ enum ApplyRequest: Sendable {
     case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
     /// End the call with the metrics of the state machine. Does not wait for a snapshot.
     case measure(MetricsRequest)
+    /// Find out whether a state on disk is short of room. Does not wait for a snapshot.
+    case measureDisk
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.
@@ -97,6 +99,10 @@ struct ApplierState {
     /// The last entry that was ordered to be applied, and a snapshot that is not installed yet. They are tried again.
     var orderedThrough = LogIndex.zero
     var restoreRequest: ApplyRequest?
+    /// Whether the disk was short of room at its last measurement (rule D15).
+    var isShort = false
+    /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
+    var nextMeasurement: Instant?
 
     /// The condition of the state machine.
     enum Condition {
@@ -138,7 +144,7 @@ struct ApplierState {
 final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine.Output == Output {
     let isInline: Bool
     private let serialQueue: any SerialQueue
-    private let storage: any LogStorage
+    let storage: any LogStorage
     private let group: GroupID
     let options: EngineOptions
     private let gate: ReadGate?
@@ -275,6 +281,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             request.wasReached.store(true, ordering: .relaxed)
             return request.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
+        if case .measureDisk = order { return measureDisk(mayRelease: true) }
         if case .goOn = order {
             state.held = resumeAfterHalt() + state.held
             return endPause()
@@ -366,7 +373,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
         case .copy(let request): request.completion(.failure(.shuttingDown))
-        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .beat, .goOn, .finish: break
+        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .beat, .goOn,
+            .finish:
+            break
         }
     }
 
@@ -444,7 +453,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         case .restored(let restoration, let release): release(restoration)
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
-        case .unreadable, .notStored, .measure, .beat, .goOn: break
+        case .unreadable, .notStored, .measure, .measureDisk, .beat, .goOn: break
         case .finish(let completion):
             if let store {
                 state.condition = .failed

@@ -66,6 +66,10 @@ package final class StateStore: @unchecked Sendable {
     }
 
     func sync() throws { try machine.sync() }
+    func measureDisk() -> DiskSpace? { machine.measureDisk() }
+    func releaseSpace() { machine.releaseSpace() }
+    /// Returns whether an encoded command frees room. Any thread may call this.
+    func freesRoom(_ command: [UInt8]) -> Bool { machine.freesRoom(encoded: command) }
 
     /// Replaces the state with that of a snapshot.
     func install(_ source: SnapshotSource, as state: FrameworkState) throws {

@@ -90,7 +90,7 @@ struct CallErrors {
             case .unheard:
                 (.notLeader, "it gets no messages from this node; check the network, or ask the leader")
             case .diskFull: (.diskFull, "its disk is full; free space there")
-            case .quorumFull: (.diskFull, "the disks of too many voters are full; free space there")
+            case .quorumFull, .quorumShort: (.diskFull, "the disks of too many voters are full; free space there")
             case .halted: (.halted, "its state machine has halted; see its log")
             }
         return RaftError(
@@ -123,6 +123,11 @@ extension RaftError {
         RaftError(
             .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
     }
+
+    static let quorumShort = RaftError(
+        .diskFull,
+        "nothing was appended: too many voters are short of room on their disks, so only commands that free room are "
+            + "accepted; delete data, or enlarge the disks")
 
     static let coveredBySnapshot = RaftError(
         .unknown, "a snapshot from the next leader has replaced the command's entry: it may or may not be applied")

@@ -9,6 +9,8 @@ final class PendingCalls {
     private let observer: Observer
     private let errors: CallErrors
     private let tally: ProposalTally
+    /// The state on disk; nil for a state machine in memory.
+    private let store: StateStore?
     /// The maximum number of proposals, and of reads.
     private let limit: Int
     /// Proposals that go to another member, because this node does not lead.
@@ -25,7 +27,9 @@ final class PendingCalls {
     /// Whether the state machine still answers reads of any age. It does so after a failure, until the shutdown.
     @exclusivity(unchecked) private var hasState = true
 
-    init(_ options: EngineOptions, on host: NodeHost, _ applyQueue: ApplyQueue, observer: Observer) {
+    init(_ options: EngineOptions, on host: NodeHost, _ applyQueue: ApplyQueue, store: StateStore?, observer: Observer)
+    {
+        self.store = store
         self.applyQueue = applyQueue
         self.observer = observer
         errors = CallErrors(host: host, observer: observer)
@@ -51,6 +55,7 @@ final class PendingCalls {
     /// engine has appended wait for the state machine.
     func propose(_ proposals: inout [Proposal], _ engine: inout RaftEngine, at now: Instant) {
         if let refusal { return fail(proposals[...], refusal) }
+        if store != nil, engine.isQuorumShort { rejectForRoom(&proposals, engine) }
         if proposals.contains(where: { $0.isSpecial || $0.version > 1 }) { prepare(&proposals, &engine, at: now) }
         let room = max(0, limit - applyQueue.waiters.count - undecided.count - applyQueue.backlog(&engine))
         if proposals.count > room {
@@ -71,6 +76,21 @@ final class PendingCalls {
             observer.appended(appended, from: first, term: engine.term, at: now)
         }
         if let rejection { fail(proposals.dropFirst(count), errors.error(for: rejection, engine, at: now)) }
+    }
+
+    /// Rejects the commands that free no room, and those after them in the same batch (rule D15).
+    @inline(never)
+    private func rejectForRoom(_ proposals: inout [Proposal], _ engine: RaftEngine) {
+        var rejected: Set<ObjectIdentifier> = []
+        proposals.removeAll { proposal in
+            // A follower names the leader to the callers whose commands it does not forward.
+            guard proposal.isCommand, engine.role == .leader || proposal.isForwardable else { return false }
+            let batch = proposal.batch.map(ObjectIdentifier.init)
+            if batch.map(rejected.contains) != true, store?.freesRoom(proposal.payload) == true { return false }
+            if let batch { rejected.insert(batch) }
+            tally.fail(proposal, .quorumShort)
+            return true
+        }
     }
 
     /// Rejects the proposals that need another term or a later version (rule C9), and adds the log's time to those

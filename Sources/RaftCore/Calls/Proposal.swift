@@ -22,6 +22,13 @@ package class Proposal: @unchecked Sendable {
     let isRemote: Bool
     /// Whether the proposal has a required term or a session.
     var isSpecial: Bool { requiredTerm != nil || session != nil }
+    /// Whether the proposal is for the state machine, and not only for the framework.
+    var isCommand: Bool {
+        switch session {
+        case nil, .call: true
+        case .open, .close, .digest: false
+        }
+    }
     /// The batch that the proposal belongs to; nil for a single command.
     var batch: ProposalGroup? { nil }
     /// Whether the command may go to the leader if this node does not lead (rule W6).

@@ -21,6 +21,9 @@ enum Mail: Sendable {
     /// This read could not run. Either the lease has ended, so that a quorum must confirm the read (rule R4), or the
     /// state machine has halted.
     case unproven(MachineRead)
+    /// It is time to measure the disk of the state, if that is on disk (rule D15).
+    case measureDisk
+    /// A call asks for a view of a state on disk, for a backup.
     indirect case copy(CopyRequest)
     /// The command of the state machine's timer has ended, or was not proposed.
     indirect case timerEnded(TimerOutcome)

@@ -156,6 +156,7 @@ package enum EngineEvent: Hashable, Sendable {
     case diskStalled(milliseconds: UInt64, leadsOn: Bool)
     case diskFilled(String)
     case diskHasRoom
+    case stateRoomChanged(isShort: Bool)
     case peerRoomChanged(NodeID, lacksRoom: Bool)
     case machineHalted(RaftStatus.Halt)
     case machineResumed(LogIndex)

@@ -45,6 +45,8 @@ package enum Input: Sendable {
     case commitRecordDue
     /// The log may take this number of bytes on the disk (rule D14).
     case logRoomMeasured(UInt64)
+    /// The state on disk has become short of room, or has room again (rule D15).
+    case stateRoomMeasured(isShort: Bool)
     /// The state machine has applied all entries up to this index.
     case applied(through: LogIndex)
     /// The state machine has halted before an entry (rule C11).

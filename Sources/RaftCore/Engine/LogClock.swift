@@ -80,10 +80,10 @@ extension RaftEngine {
         times.log.standStill(isStalled || refusesAllCommands)
     }
 
-    /// Whether this leader refuses each command, however small it is.
+    /// Whether this leader refuses each command that could renew a lease, however small it is.
     private var refusesAllCommands: Bool {
         halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
-            || applySubmitted - appliedIndex >= options.inboxCalls
+            || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumShort
     }
 
     /// The stamp for a leader's entries and heartbeats; nil if the state machine does not use time.

@@ -122,6 +122,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .diskProbed(let hasRoom): diskProbed(hasRoom)
         case .commitRecordDue: recordCommit()
         case .logRoomMeasured(let bytes): health.room.forLog = bytes
+        case .stateRoomMeasured(let isShort): stateRoomMeasured(isShort: isShort)
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index): return applied(through: index)
         case .machineHalted(let halt): machineHalted(halt)

@@ -6,7 +6,8 @@ import Synchronization
 ///
 /// A deleted file can be written to while it is open. Without this check, a node would acknowledge writes that are lost
 /// when it stops (rule D1). Each run also tells the engine how much room the disk has for the log (rule D14), and
-/// whether the file of the newest snapshot is gone: only a node that runs can write it again (rule D3).
+/// whether the file of the newest snapshot is gone: only a node that runs can write it again (rule D3). And
+/// it has the disk of a state measured (rule D15).
 final class StorageWatch: Job {
     /// The time between two runs, in nanoseconds. The node notices missing data within a second, and the mark is at
     /// most a second old.
@@ -45,6 +46,7 @@ final class StorageWatch: Job {
         do {
             try place?.check()
             if let bytes = place?.logRoom() { report(.input(.logRoomMeasured(bytes))) }
+            if place != nil { report(.measureDisk) }
             try marked?.refresh()
             checkSnapshot()
         } catch {

@@ -184,14 +184,17 @@ package struct StoragePlace: Sendable {
     /// Returns the number of bytes that the log may take on this disk, or nil if it is unknown (rule D14). Called after
     /// each check.
     package var logRoom: @Sendable () -> UInt64?
+    /// Returns the room on this disk, or nil if it is unknown (rule D15). Called from any thread.
+    package var space: @Sendable () -> DiskSpace?
 
     package init(
         path: String, check: @escaping @Sendable () throws -> Void = {},
-        logRoom: @escaping @Sendable () -> UInt64? = { nil }
+        logRoom: @escaping @Sendable () -> UInt64? = { nil }, space: @escaping @Sendable () -> DiskSpace? = { nil }
     ) {
         self.path = path
         self.check = check
         self.logRoom = logRoom
+        self.space = space
     }
 }
 
@@ -253,6 +256,10 @@ public struct StorageContext: Sendable {
     public var progressed: @Sendable () -> Void
     /// The node's tracer, for the events of the storage.
     public var tracer: RaftTracer
+    /// The value of ``RaftOptions/diskReserve`` if the state is on disk; otherwise 0.
+    ///
+    /// The log must not grow into the room that ``DiskSpace/reserve(atMost:)`` returns for it (rule D15).
+    public var stateReserve = 0
     /// Whether the data is opened to begin a new cluster (rule Q1). A storage may then return less than it has
     /// acknowledged, with `RecoveredGroup.lostCommits`. Without a commit, the next start must still find that damage.
     package var isSalvaging = false

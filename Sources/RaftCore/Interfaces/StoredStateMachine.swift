@@ -1,4 +1,4 @@
-/// A state machine that keeps its state on disk, in transactions (rules C5, C13 to C15, S11).
+/// A state machine that keeps its state on disk, in transactions (rules C5, C13 to C15, D15, S11).
 ///
 /// A plain state machine lives in memory: at each start it is restored from the newest snapshot, and the rest of the
 /// log is applied again. A stored one continues after its last commit. It is its own snapshot, and needs no sync for a
@@ -53,6 +53,35 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
     /// Closes the files. Readers and views may still be in use: they may finish or throw. Later ones throw.
     func close()
+
+    // MARK: Room on the disk
+
+    /// Returns whether a command is accepted while the cluster is short of room (rule D15). Default: false.
+    ///
+    /// Return true for commands that delete. Only those of up to 64 KiB are asked for. Called on any thread.
+    static func freesRoom(_ command: Command) -> Bool
+
+    /// Returns the room on the disk of the state. Default: nil, and the disk of the log is measured instead.
+    ///
+    /// Called between two transactions, up to 200 times a second.
+    func measureDisk() -> DiskSpace?
+
+    /// Gives back the disk space that the state does not need, such as that of a write-ahead log. Default: does
+    /// nothing.
+    ///
+    /// Called between two transactions, when the disk is full or short of room.
+    func releaseSpace()
+}
+
+extension StoredStateMachine {
+    public static func freesRoom(_ command: Command) -> Bool { false }
+    public func measureDisk() -> DiskSpace? { nil }
+    public func releaseSpace() {}
+
+    /// Returns whether an encoded command frees room. The driver's queue decodes it, so it must be small.
+    func freesRoom(encoded command: [UInt8]) -> Bool {
+        command.count <= 64 << 10 && (try? command.withUnsafeBytes(Self.decodeCommand)).map(Self.freesRoom) == true
+    }
 }
 
 /// The error of a ``StoredStateMachine`` whose database has undone earlier commands of the batch, because of this one.

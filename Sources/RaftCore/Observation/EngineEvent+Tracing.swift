@@ -144,6 +144,13 @@ extension EngineEvent {
                 fields: [.reason(reason)])
         case .diskHasRoom:
             tracer.notice(.diskRoom, "the disk of node \(own) has free space again: the node stores entries again")
+        case .stateRoomChanged(isShort: true):
+            tracer.warning(
+                .diskShort,
+                "node \(own) is short of room: its disk has less than raft.diskReserve free; delete data, or enlarge it"
+            )
+        case .stateRoomChanged(isShort: false):
+            tracer.notice(.diskRoom, "the disk of node \(own) has free space again: the node is not short of room")
         case .machineHalted(let halt):
             tracer.error(
                 .machineHalted,

@@ -64,7 +64,7 @@ extension RaftStatus {
             queues: RaftStatus.Queues(
                 inbox: host.mailbox.count, reads: load.reads, writes: engine.times.writes.count,
                 machine: load.machine),
-            latencies: latencies, isDiskFull: engine.room.isFull, halt: engine.halt,
+            latencies: latencies, isDiskFull: engine.room.isFull, isShortOfRoom: engine.isShort, halt: engine.halt,
             failure: failure)
     }
 

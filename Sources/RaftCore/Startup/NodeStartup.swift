@@ -155,10 +155,11 @@ package struct NodeStartup: Sendable {
 
     /// Returns the provider's storage, combined with its mark if it has one.
     private func makeStorage(_ provider: StorageProvider) throws -> any LogStorage {
-        let storage = try provider.open(
-            StorageContext(
-                node: node, clusterName: clusterName, tracer: tracer.scoped(to: "storage"),
-                progressed: { [liveness] in liveness.recovered() }))
+        var context = StorageContext(
+            node: node, clusterName: clusterName, tracer: tracer.scoped(to: "storage"),
+            progressed: { [liveness] in liveness.recovered() })
+        if stored != nil { context.stateReserve = options.diskReserve }
+        let storage = try provider.open(context)
         guard let mark = provider.mark else { return storage }
         return MarkedStorage(storage, mark: mark, node: node, tracer: tracer)
     }

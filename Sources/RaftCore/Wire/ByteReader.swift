@@ -39,10 +39,10 @@ package struct ByteReader {
     }
 
     /// Reads up to three flags from one byte, from bit 0 on. The bits above `count` must be zero.
-    package mutating func readFlags(count: Int) throws(WireError) -> (Bool, Bool, Bool) {
+    package mutating func readFlags(count: Int) throws(WireError) -> (Bool, Bool, Bool, Bool) {
         let flags: UInt8 = try read()
         guard flags >> count == 0 else { throw .outOfBounds(offset - 1) }
-        return (flags & 1 == 1, flags & 2 == 2, flags & 4 == 4)
+        return (flags & 1 == 1, flags & 2 == 2, flags & 4 == 4, flags & 8 == 8)
     }
 
     /// Reads a trace context that `ByteWriter.write(_:)` wrote. Ignores flags that this release does not know.

@@ -197,6 +197,8 @@ package enum ForwardingObstacle: UInt8, Hashable, Sendable, CaseIterable {
     case quorumFull
     /// The leader's state machine has halted (rule C11).
     case halted
+    /// Too many voters are short of room. The member forwards only commands that free room (rule D15).
+    case quorumShort
 }
 
 package struct HeartbeatReply: Hashable, Sendable {
@@ -230,6 +232,8 @@ package struct Fitness: Hashable, Sendable {
     package var hasSlowDisk = false
     /// Whether its state machine is behind, or its timers are late (rule P10).
     package var isDelayed = false
+    /// Whether its state on disk is short of room (rule D15).
+    package var isShort = false
 
     var isSlow: Bool { hasSlowDisk || isDelayed }
     /// The recent time of a write in nanoseconds.

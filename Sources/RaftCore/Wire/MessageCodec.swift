@@ -110,7 +110,8 @@ package enum MessageCodec {
             writer.write(message.promise)
             let fitness = message.fitness
             writer.write(fitness.priority)
-            writer.writeFlags(fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed)
+            writer.writeFlags(
+                fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed, fourth: fitness.isShort)
             writer.write(fitness.writeMicroseconds)
         case .formationQuery(let message):
             begin(7)
@@ -224,7 +225,8 @@ package enum MessageCodec {
         func readFitness(_ reader: inout ByteReader) throws(WireError) -> Fitness {
             var fitness = Fitness(priority: try reader.read())
             guard fitness.priority <= 10 else { throw .outOfBounds(reader.offset - 1) }
-            (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed) = try reader.readFlags(count: 3)
+            (fitness.isStopping, fitness.hasSlowDisk, fitness.isDelayed, fitness.isShort) = try reader.readFlags(
+                count: 4)
             fitness.writeMicroseconds = try reader.read()
             return fitness
         }
@@ -265,7 +267,7 @@ package enum MessageCodec {
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()
             let sequence: UInt64 = try reader.read()
-            let (isConflict, lacksRoom, _) = try reader.readFlags(count: 2)
+            let (isConflict, lacksRoom, _, _) = try reader.readFlags(count: 2)
             let id = try readID(&reader)
             return .appendReply(
                 AppendReply(
@@ -289,7 +291,7 @@ package enum MessageCodec {
             let term = try readTerm(&reader)
             let stream: UInt32 = try reader.read()
             let round: UInt64 = try reader.read()
-            let (hasMatch, lacksRoom, isHalted) = try reader.readFlags(count: 3)
+            let (hasMatch, lacksRoom, isHalted, _) = try reader.readFlags(count: 3)
             return .heartbeatReply(
                 HeartbeatReply(
                     term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),

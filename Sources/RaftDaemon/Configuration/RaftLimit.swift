@@ -22,6 +22,9 @@ struct RaftLimit: Sendable {
             name: "cacheBytes", path: \.cacheBytes, isBytes: true, range: 1 << 16...1 << 40,
             summary: "The size of the recent entries that stay in memory"),
         RaftLimit(
+            name: "diskReserve", path: \.diskReserve, isBytes: true, range: 0...1 << 40,
+            summary: "The room that a state on disk keeps free, but at most an eighth of its disk; 0 for none"),
+        RaftLimit(
             name: "snapshotEntries", path: \.snapshotEntries, isBytes: false, range: 0...1 << 40,
             summary: "The number of entries between two snapshots; 0 disables this trigger"),
         RaftLimit(

@@ -45,6 +45,7 @@ extension MetricReport {
         let lease = status.lease ?? .zero
         add(.lease, seconds: lease == RaftStatus.endlessLease ? .infinity : lease / .seconds(1))
         add(.diskFull, status.isDiskFull)
+        add(.diskShort, status.isShortOfRoom)
         add(.haltedBefore, status.halt?.index.rawValue ?? 0)
         add(.failed, status.failure != nil)
         add(.pendingProposals, UInt64(status.pendingProposals))

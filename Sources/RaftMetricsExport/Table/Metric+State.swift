@@ -28,6 +28,8 @@ extension Metric {
         "raft_lease_seconds", .gauge, in: "seconds",
         meaning: "Remaining time of the leader's lease; 0 without a lease, +Inf for a lease without end")
     static let diskFull = Metric("raft_disk_full", .gauge, meaning: "1 if the disk of the node is full")
+    static let diskShort = Metric(
+        "raft_disk_short", .gauge, meaning: "1 if the node's state on disk has less room than its reserve")
     static let haltedBefore = Metric(
         "raft_halted_before_index", .gauge,
         meaning: "The index of the entry that halted the state machine; 0 while it runs")

@@ -56,25 +56,3 @@ struct DiskReserve {
         return result
     }
 }
-
-/// The size of a file system, and the room that is left there, in bytes.
-struct DiskSpace: Sendable {
-    // Some file systems do not know their size. These values are so large that they limit nothing, and their sums do
-    // not overflow.
-    private(set) var total = 1 << 60
-    private(set) var available = 1 << 60
-
-    init(total: Int, available: Int) {
-        self.total = total
-        self.available = available
-    }
-
-    /// - Parameter descriptor: An open file on the file system.
-    init(of descriptor: Int32) {
-        var status = statvfs()
-        guard fstatvfs(descriptor, &status) == 0, status.f_blocks > 0, status.f_frsize > 0 else { return }
-        let most = UInt(total) / UInt(status.f_frsize)
-        total = Int(min(UInt(status.f_blocks), most) * UInt(status.f_frsize))
-        available = Int(min(UInt(status.f_bavail), most) * UInt(status.f_frsize))
-    }
-}

@@ -66,6 +66,8 @@ struct SampleCluster: Sendable {
         }
     }
 
+    func short(_ id: NodeID) -> Self { with(id) { $0?.status.isShortOfRoom = true } }
+
     func stalled(_ id: NodeID) -> Self {
         with(id) { report in
             report?.state = .diskStalled

@@ -227,7 +227,7 @@ struct ForwardingTests {
 
     @Test(
         "A command that the leader would drop is not sent, and is refused with the reason (W8, W9)",
-        arguments: ForwardingObstacle.allCases)
+        arguments: ForwardingObstacle.allCases.filter { $0 != .quorumShort })
     func leaderWouldDrop(obstacle: ForwardingObstacle) throws {
         let bench = try Self.follower()
         bench.hear(obstacle: obstacle)

@@ -18,6 +18,29 @@ struct SuccessionTests {
         try TestEngine.leader(with: [2, 3], options: Self.options(priority: priority))
     }
 
+    @Test("A leader that is short of room hands over, but only to a voter that is not (D15)", arguments: [false, true])
+    func short(areAllShort: Bool) throws {
+        var leader = try leader(priority: 0)
+        let peers = [Fitness(isShort: true), Fitness(priority: 0, isShort: areAllShort)]
+        #expect(leader.lead(seconds: 10, hearing: peers).isEmpty, "a higher priority does not count")
+        leader.step(.stateRoomMeasured(isShort: true))
+        #expect(leader.engine.handover?.target.id == (areAllShort ? nil : 3) && leader.engine.role == .leader)
+    }
+
+    @Test("The quorum is short without enough voters that have room and store entries, and the time stands (D15, K3)")
+    func shortQuorum() throws {
+        var leader = try leader(priority: 10)
+        leader.engine.snapshots.isStored = true
+        leader.step(.applied(through: leader.engine.log.last.index))
+        _ = leader.lead(seconds: 1, hearing: [Fitness(isShort: true), Fitness()])
+        #expect(!leader.engine.isQuorumShort && !leader.engine.times.log.standsStill)
+        var withFullDisk = leader
+        withFullDisk.beat(3, lacksRoom: true)
+        #expect(withFullDisk.engine.isQuorumShort)
+        _ = leader.lead(seconds: 1, hearing: [Fitness(isShort: true), Fitness(isShort: true)])
+        #expect(leader.engine.isQuorumShort && leader.engine.times.log.standsStill)
+    }
+
     @Test("A follower reports its priority, its speed, and that it shuts down (T3)")
     func reports() throws {
         var follower = try TestEngine(options: Self.options(priority: 4))

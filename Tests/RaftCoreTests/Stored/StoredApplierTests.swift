@@ -71,6 +71,10 @@ struct StoredApplierTests {
             mail.values.compactMap { if case .input(.applied(let index)) = $0 { index } else { nil } }
         }
 
+        var shortages: [Bool] {
+            mail.values.compactMap { if case .input(.stateRoomMeasured(let isShort)) = $0 { isShort } else { nil } }
+        }
+
         var failures: [String] { mail.values.compactMap { if case .failure(let why) = $0 { why.reason } else { nil } } }
 
         var delays: [UInt64] {
@@ -179,6 +183,38 @@ struct StoredApplierTests {
         process.run(.goOn)
         try process.apply(7)
         #expect(disk.numbers == [5, 6, 7] && process.answers.values == [3])
+    }
+
+    @Test("A state is short below its reserve, after it has given back what it can, and until it has some more (D15)")
+    func reserve() throws {
+        let process = try Process(disk)
+        let steps = [
+            (100, 0, 0, false), (60, 0, 40, false), (99, 0, 0, true), (112, 0, 0, true), (60, 53, 0, false),
+            (200, -101, 0, true), (200, 0, 0, false), (24, 500, 0, true),
+        ]
+        for (available, reusable, releasable, isShort) in steps {
+            disk.change { $0.space = DiskSpace(total: 800, available: available, reusable: reusable) }
+            disk.change { $0.releasable = releasable }
+            process.run(.measureDisk)
+            #expect(process.shortages.last ?? false == isShort, "\(available) \(reusable)")
+        }
+        #expect(process.shortages.count == 5)
+    }
+
+    @Test("The disk is measured after a commit, and a batch that found it full gives its room back (D15, C13)")
+    func measuredAfterCommit() throws {
+        let time = Mutex<UInt64>(0)
+        let process = try Process(disk) { time.withLock { $0 } }
+        disk.change { $0.space = DiskSpace(total: 800, available: 100) }
+        process.run(.measureDisk)
+        disk.change { $0.space?.available = 50 }
+        time.withLock { $0 = 5_000_000 }
+        try process.apply(5)
+        #expect(process.shortages == [true])
+        disk.change { $0.releasable = 7 }
+        disk.fail(.commit, with: Self.full)
+        try process.apply(6)
+        #expect(disk.now.space?.available == 57)
     }
 
     @Test("A command that fails leaves nothing behind, and the commands before it are committed (C13, C11)")

@@ -103,6 +103,12 @@
 
         func records() throws -> [StateRecord] { try RecordTable.read(from: connection) }
 
+        /// Returns the size of the pages that are not free.
+        func usedBytes() throws -> Int {
+            let pages = try connection.run("PRAGMA page_count") - connection.run("PRAGMA freelist_count")
+            return Int(try pages * connection.run("PRAGMA page_size"))
+        }
+
         // MARK: Batches
 
         var isInTransaction: Bool { connection.isInTransaction }

@@ -93,6 +93,14 @@
             }
         }
 
+        /// Copies all pages, and gives the space of the log back to the disk, unless a reader uses it.
+        func truncateLog() {
+            guard failure == nil else { return }
+            wait()
+            _ = takeOutcome()
+            if failure == nil { _ = restartLog(waiting: 20, mode: SQLITE_CHECKPOINT_TRUNCATE) }
+        }
+
         private func takeOutcome() -> Bool? {
             guard let result = outcome.withLock({ $0.take() }) else { return nil }
             isCopying = false
@@ -136,7 +144,7 @@
         }
 
         /// Copies the rest, and waits until no reader uses the log. Returns whether the next write starts it again.
-        private func restartLog(waiting milliseconds: Int) -> Bool {
+        private func restartLog(waiting milliseconds: Int, mode: Int32 = SQLITE_CHECKPOINT_RESTART) -> Bool {
             sqlite3_busy_handler(
                 connection.handle,
                 { limit, attempts in
@@ -144,7 +152,7 @@
                     return Int(attempts) < Int(bitPattern: limit) ? 1 : 0
                 }, UnsafeMutableRawPointer(bitPattern: milliseconds * 5))
             return attempt {
-                guard sqlite3_wal_checkpoint_v2(connection.handle, "main", SQLITE_CHECKPOINT_RESTART, nil, nil) == 0
+                guard sqlite3_wal_checkpoint_v2(connection.handle, "main", mode, nil, nil) == 0
                 else { throw SQLiteFailure(lastOf: connection.handle) }
                 nextAttempt = limit / 16
                 return true

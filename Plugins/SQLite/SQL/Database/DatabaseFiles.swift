@@ -82,6 +82,18 @@
             return stat(path + suffix, &status) == 0 ? status.st_size : 0
         }
 
+        /// Returns the room on the disk for a database whose pages in use take `usedBytes`; nil if it is unknown.
+        func measureDisk(usedBytes: Int) -> DiskSpace? {
+            var (system, file) = (statvfs(), stat())
+            guard statvfs(path, &system) == 0, system.f_blocks > 0, stat(path, &file) == 0 else { return nil }
+            func bytes(_ blocks: some BinaryInteger) -> Int { Int(clamping: Int128(blocks) * Int128(system.f_frsize)) }
+            // Free pages that are holes are no room. A file system that compresses needs less than the size, too.
+            let free = max(0, min(file.st_size, file.st_blocks * 512) - usedBytes)
+            let unwritten = max(0, usedBytes - file.st_size)
+            return DiskSpace(
+                total: bytes(system.f_blocks), available: bytes(system.f_bavail), reusable: free - unwritten)
+        }
+
         /// Syncs a folder, or a file that SQLite does not have open.
         static func sync(_ path: String) throws {
             let file = open(path, O_RDONLY | O_CLOEXEC)

@@ -208,6 +208,20 @@
             }
         }
 
+        // MARK: Room
+
+        public func measureDisk() -> DiskSpace? {
+            (try? writing?.writer.usedBytes()).flatMap { files?.measureDisk(usedBytes: $0) }
+        }
+
+        /// Empties the write-ahead log, which keeps its size also after a transaction that was undone.
+        public func releaseSpace() {
+            guard let writing, files?.size(of: "-wal") != 0, writing.views.count.load(ordering: .relaxed) == 0 else {
+                return
+            }
+            writing.checkpointer.truncateLog()
+        }
+
         // MARK: Reads and snapshots
 
         /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.

@@ -211,5 +211,24 @@
     extension StatementOutline {
         /// Returns a name in the form that ``Part/tables`` has.
         static func key(_ name: UnsafeRawBufferPointer) -> [UInt8] { Tokenizer.name(name) }
+
+        /// Returns whether each statement of a text is a `DELETE` or a `DROP`.
+        static func onlyDeletes(_ text: String) -> Bool {
+            text.withCString { text in
+                var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
+                var (previous, depth, isInWith) = (Token.semicolon, 0, false)
+                while let (token, bytes) = tokens.read() {
+                    defer { previous = token }
+                    // The verb follows the last common table expression.
+                    let endsWith = isInWith && depth == 0 && previous == .close && token != .comma && token != .as
+                    depth += token == .open ? 1 : token == .close ? -1 : 0
+                    guard endsWith || previous == .semicolon && token != .semicolon else { continue }
+                    let verb = String(decoding: bytes, as: UTF8.self).lowercased()
+                    guard ["delete", "drop", "with"].contains(verb) else { return false }
+                    isInWith = verb == "with"
+                }
+                return true
+            }
+        }
     }
 #endif

@@ -50,6 +50,7 @@ extension RaftEngine {
         default: break
         }
         if let obstacle = obstacleToServing(slot) { return obstacle }
+        if peers[slot].fitness.isShort, !isShort { return "node \(target) is short of room: it would hand over again" }
         return isInTouch(slot) ? nil : "node \(target) is not reachable: it cannot take over"
     }
 

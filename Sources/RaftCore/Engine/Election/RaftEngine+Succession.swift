@@ -60,14 +60,17 @@ extension RaftEngine {
     }
 
     /// Returns the merits of a successor, the most important first.
-    private func rank(_ slot: Int) -> (Int, Int, UInt8, LogIndex) {
+    private func rank(_ slot: Int) -> (Int, Int, Int, UInt8, LogIndex) {
         let fitness = peers[slot].fitness
-        return (isUpToDate(slot) ? 1 : 0, fitness.isSlow ? 0 : 1, fitness.priority, peers[slot].matchIndex)
+        return (
+            isUpToDate(slot) ? 1 : 0, fitness.isShort ? 0 : 1, fitness.isSlow ? 0 : 1, fitness.priority,
+            peers[slot].matchIndex
+        )
     }
 
     /// Returns whether a peer has all committed entries, or gets them within an election timeout. Under load, a sound
     /// peer nearly always lacks the last few.
-    private func isUpToDate(_ slot: Int) -> Bool {
+    func isUpToDate(_ slot: Int) -> Bool {
         peers[slot].matchIndex >= commitIndex
             || peers[slot].times.lag.isWithin(options.electionTimeout.upperBound, at: now)
     }
@@ -81,7 +84,7 @@ extension RaftEngine {
             peers[slot].times.lag.update(reached: match, next: commit, at: now)
             let isBetter =
                 (isForDisk ? hasMuchFasterDisk(slot) : isPreferred(slot)) && !peers[slot].fitness.isDelayed
-                && isInTouch(slot) && isUpToDate(slot) && obstacleToServing(slot) == nil
+                && isInTouch(slot) && isUpToDate(slot) && obstacleToServing(slot) == nil && !peers[slot].fitness.isShort
             let since: Instant? = isBetter ? peers[slot].times.betterSince ?? now : nil
             peers[slot].times.betterSince = since
         }

@@ -1,6 +1,6 @@
 import RaftMembership
 
-// Disks that are full (rule D4) or hang (rule D5).
+// Disks that are full (rule D4), are short of room for a state (rule D15), or hang (rule D5).
 //
 // Entries that a full disk refused stay in memory. The leader's window or its limit of uncommitted bytes bounds their
 // size. They are not durable, so they are not acknowledged, counted or applied. Writes of the hard state, purges and
@@ -137,6 +137,40 @@ extension RaftEngine {
 
     /// Whether this peer's disk has room for entries, so that the peer could lead.
     func hasRoomToLead(_ slot: Int) -> Bool { !peers[slot].lacksRoom }
+
+    // MARK: A state that is short of room
+
+    /// Whether this node's state on disk has less room than its reserve.
+    package var isShort: Bool { times.succession.own.isShort }
+
+    mutating func stateRoomMeasured(isShort: Bool) {
+        times.succession.own.isShort = isShort
+        effects.append(.trace(.stateRoomChanged(isShort: isShort)))
+        handOverForRoom()
+    }
+
+    /// Whether only commands that free room may be proposed. A follower learns that from heartbeats.
+    var isQuorumShort: Bool {
+        guard role == .leader else { return times.forwarding.isQuorumShort && times.forwarding.term == term }
+        guard snapshots.isStored, isShort || progress.contains(where: { $0.fitness.isShort }) else { return false }
+        let own = ownSlot
+        // If a voter with room does not store entries, the short ones would have to, until they are full.
+        return !quorum.isSatisfied {
+            $0 == own ? !isShort : !peers[$0].fitness.isShort && isInTouch($0) && hasRoomToLead($0)
+        }
+    }
+
+    /// Starts a handover if this leader is short of room, and a voter that could serve clients is not.
+    mutating func handOverForRoom() {
+        guard isShort, role == .leader, handover == nil, now >= times.succession.pauseEnd,
+            let slot = bestSuccessor(where: { !peers[$0].fitness.isShort && peers[$0].isHalted == false }),
+            isUpToDate(slot)
+        else { return }
+        // A handover that fails blocks proposals for a moment, so it is not repeated at once.
+        times.succession.startPause(at: now, unit: options.electionTimeout.upperBound)
+        begin(
+            PendingHandover(id: nil, target: peers[slot].member, givesUp: false), because: "this node is short of room")
+    }
 
     // MARK: A disk that hangs
 

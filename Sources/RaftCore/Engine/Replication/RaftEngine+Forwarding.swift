@@ -12,7 +12,10 @@ struct LastForwarded: Hashable, Sendable {
 struct ForwardingPermit: Sendable {
     /// The term of the last heartbeat.
     private(set) var term = Term.zero
+    /// The reason why the leader appends none of them.
     private(set) var obstacle: ForwardingObstacle?
+    /// Whether this node may forward only commands that free room (rule D15).
+    private(set) var isQuorumShort = false
     /// The arrival of the first and of the last heartbeat in a row that named an obstacle.
     private var first = Instant.origin
     private var last = Instant.origin
@@ -23,7 +26,8 @@ struct ForwardingPermit: Sendable {
     /// - Parameter span: The time without heartbeats after which an obstacle counts as a new one.
     mutating func note(_ heartbeat: Heartbeat, at now: Instant, afterSilence span: UInt64) {
         if obstacle == nil || term != heartbeat.term || now - last > span { first = now }
-        (term, obstacle, last) = (heartbeat.term, heartbeat.obstacle, now)
+        isQuorumShort = heartbeat.obstacle == .quorumShort
+        (term, obstacle, last) = (heartbeat.term, isQuorumShort ? nil : heartbeat.obstacle, now)
     }
 }
 
@@ -65,8 +69,10 @@ extension RaftEngine {
         if halt != nil { return .halted }
         if disksWithoutRoom != nil { return room.isFull ? .diskFull : .quorumFull }
         if !hasReached(peers[slot].member.id) { return .undialled }
-        guard let heard = peers[slot].times.lastHeard else { return nil }
-        return now - heard > 2 * options.electionTimeout.upperBound ? .unheard : nil
+        if let heard = peers[slot].times.lastHeard, now - heard > 2 * options.electionTimeout.upperBound {
+            return .unheard
+        }
+        return isQuorumShort ? .quorumShort : nil
     }
 
     /// Appends commands that a member has forwarded, in the order of their serials (rule W6).

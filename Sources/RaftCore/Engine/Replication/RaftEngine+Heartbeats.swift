@@ -30,6 +30,7 @@ extension RaftEngine {
         tellOutdated()
         repeatTimeoutNow()
         handOverToServe()
+        handOverForRoom()
         handOverToBetter()
         for slot in progress.indices where now >= peers[slot].times.probeAgain {
             if peers[slot].isProbing {

@@ -1,0 +1,29 @@
+/// The size of a file system, and the room that is left there, in bytes.
+public struct DiskSpace: Hashable, Sendable {
+    /// The size of the file system.
+    public var total: Int
+    /// The bytes that this process can still allocate.
+    public var available: Int
+    /// The bytes within the files of a state that it can use again, such as free pages. Negative if the files must
+    /// still grow for what is committed.
+    public var reusable: Int
+
+    public init(total: Int, available: Int, reusable: Int = 0) {
+        self.total = total
+        self.available = available
+        self.reusable = reusable
+    }
+
+    /// Returns the size of the reserve on this disk, for a value of ``RaftOptions/diskReserve`` (rule D15).
+    public func reserve(atMost limit: Int) -> Int { min(limit, total / 8) }
+
+    /// Returns whether a state on this disk is short of room (rule D15).
+    /// - Parameter wasShort: The last result. It takes a little more room to end it, so that it does not flap.
+    func isShort(ofReserve limit: Int, wasShort: Bool) -> Bool {
+        let reserve = reserve(atMost: limit)
+        guard reserve > 0 else { return false }
+        let needed = Double(reserve) * (wasShort ? 1.125 : 1)
+        // A transaction also needs room outside the free pages.
+        return Double(available) + Double(reusable) < needed || Double(available) < needed / 4
+    }
+}
