@@ -52,6 +52,31 @@
             #expect(files.sorted() == ["d?e#f%41", "d?e#f%41-lock"])
         }
 
+        @Test("The temporary files of commands and reads are beside the database, and leave nothing behind")
+        func scratchFiles() throws {
+            let directory = try TemporaryDirectory()
+            let folder = directory.path + "/a&b=c%41"
+            let store = SQLiteStore(Scripts(), at: folder + "/state")
+            _ = try store.open()
+            defer { store.close() }
+            func countScratchFiles() throws -> Int {
+                try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count {
+                    let target = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/" + $0)
+                    return target?.hasPrefix(folder + "/sqlite-scratch-") == true
+                }
+            }
+            store.advance(to: EntryPosition(index: 1))
+            for _ in 1...300 { _ = try store.apply(Self.fill) }
+            _ = try store.apply("UPDATE item SET value = randomblob(20000)")
+            #expect(try countScratchFiles() == 1)
+            try store.commit([])
+            try store.withReader { db in
+                let rows = try Row.fetchCursor(db, sql: "SELECT value FROM item ORDER BY value")
+                #expect(try rows.next() != nil && countScratchFiles() == 1)
+            }
+            #expect(try FileManager.default.contentsOfDirectory(atPath: folder).allSatisfy { $0.hasPrefix("state") })
+        }
+
         // MARK: Snapshots and digests
 
         @Test("An export is a plain database with the commit that its view has pinned, and needs no other file (S11)")
@@ -68,6 +93,66 @@
             #expect(try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(checks) } == ["ok", "300"])
             #expect(one.directory.contents == (before + ["state.sqlite"]).sorted())
             #expect(throws: StorageError.self) { try SQLiteSnapshot.export(source(of: snapshot), to: one.path) }
+        }
+
+        @Test("An export has all rows, and no remains of deleted rows or of the framework's records", arguments: 1...3)
+        func exportHasNoRemains(step: Int) throws {
+            let one = try OpenStore()
+            // Rows of all sizes use the overflow pages and the free blocks that others have left.
+            func insert(_ word: String) -> Scripts.Command {
+                """
+                WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400)
+                INSERT INTO item (name)
+                SELECT i || replace(hex(zeroblob(1 + abs(random()) % (i * \(step)))), '0', '\(word)') FROM n
+                """
+            }
+            try one.commit("CREATE TABLE pair (k TEXT COLLATE swiftCompare PRIMARY KEY) WITHOUT ROWID")
+            for word in ["secret", "kept", "secret!"] { try one.commit(insert(word)) }
+            try one.commit("INSERT INTO pair SELECT name FROM item; INSERT INTO item (id) VALUES (-1)")
+            try one.commit("DELETE FROM item WHERE name LIKE '%secret%'; DELETE FROM pair WHERE k LIKE '%secret%'")
+            try one.commit("UPDATE item SET value = name")
+            try one.store.commit([StateRecord(key: 1, value: Array(String(repeating: "secret", count: 3000).utf8))])
+            try SQLiteSnapshot.export(source(of: one.snapshot()), to: one.path + ".sqlite")
+            let file = try Data(contentsOf: URL(filePath: one.path + ".sqlite"))
+            for word in ["secret", "_raft"] { #expect(file.range(of: Data(word.utf8)) == nil, "\(word)") }
+            let rows = "PRAGMA integrity_check; SELECT * FROM item; SELECT * FROM pair"
+            let isEqual =
+                try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(rows) } == one.store.answer(rows)
+            #expect(isEqual)
+        }
+
+        @Test(
+            "A copy leaves out free pages, and its receiver can use them (S11)",
+            arguments: [1, 1015, 1016, 1017, 1018, 2500], [false, true])
+        func freePages(count: Int, areAtEnd: Bool) throws {
+            let (one, other) = (try OpenStore(), try OpenStore())
+            let (old, kept) = (
+                "CREATE TABLE old AS SELECT zeroblob(\(count * 4092 - 3000))", "CREATE TABLE dbstat AS SELECT 7"
+            )
+            try one.commit(Scripts.Command(areAtEnd ? "\(kept); \(old)" : "\(old); \(kept)"))
+            try one.commit("DROP TABLE old")
+            #expect(try one.store.answer("PRAGMA freelist_count") == ["\(count)"])
+            let snapshot = try one.snapshot()
+            #expect(try snapshot.count == 16 + 4100 * (#require(Int(one.store.answer("PRAGMA page_count")[0])) - count))
+            try other.store.install(source(of: snapshot), records: [])
+            let checks = "PRAGMA integrity_check; PRAGMA freelist_count; SELECT * FROM dbstat"
+            #expect(try other.store.answer(checks) == ["ok", areAtEnd ? "0" : "\(count)", "7"])
+            #expect(try other.digest() == one.digest())
+            try other.commit(Scripts.Command(old))
+            #expect(try other.store.answer(checks) == ["ok", "0", "7"])
+            // A page that is lost must not be taken for a free one.
+            let cut = Array(snapshot[..<16] + snapshot[4116...])
+            #expect(throws: StorageError.self) { try other.store.install(source(of: cut), records: []) }
+        }
+
+        @Test("Dropping a table does not write its pages again, whatever the defaults of this SQLite are")
+        func dropIsSmall() throws {
+            let one = try OpenStore()
+            try one.commit("CREATE TABLE old AS SELECT zeroblob(8000000)")
+            one.store.close()
+            _ = try one.store.open()
+            try one.commit("DROP TABLE old")
+            #expect(one.metric("sqlite_wal_bytes") < 100_000)
         }
 
         @Test("A damaged database is not copied, and takes no further commit (S11)")
@@ -189,6 +274,21 @@
                 try #require(one.metric("sqlite_wal_bytes") < 2_200_000)
             }
             #expect(one.metric("sqlite_database_bytes") > 3_000_000)
+        }
+
+        @Test("Pages that wait in the log count against the room, and free pages for it, unless they are holes (D15)")
+        func room() throws {
+            let (one, other) = (try OpenStore(), try OpenStore())
+            func megabytes(_ open: OpenStore) throws -> Int {
+                try #require(open.store.measureDisk()).reusable / 1_000_000
+            }
+            try one.commit("CREATE TABLE old AS SELECT zeroblob(3500000); CREATE TABLE last (a)")
+            #expect(try megabytes(one) == -3)
+            one.store.releaseSpace()
+            #expect(try megabytes(one) == 0 && one.metric("sqlite_wal_bytes") == 0)
+            try one.commit("DROP TABLE old")
+            try other.store.install(source(of: one.snapshot()), records: [])
+            #expect(try megabytes(one) == 3 && megabytes(other) == 0)
         }
 
         @Test("A read that does not return stops writes at twice the limit, until it returns")

@@ -1,7 +1,7 @@
 import Dispatch
 import FoundationEssentials
 import RaftMemory
-import RaftService
+@testable import RaftService
 import RaftTracing
 import TestHelpers
 import Testing
@@ -78,6 +78,33 @@ struct StoredNodeTests {
     }
 
     // MARK: One node
+
+    @Test("A state machine that waits for its disk answers stale reads, unless it may have gone back (C13, R8)")
+    func staleReadsWhileHalted() async throws {
+        let halted = RaftCondition("a halt") { $0.halt != nil }
+        try await live(adding: [5]) { node in
+            try await node.compact()
+            _ = try await node.propose(6)
+            disk.fail(.commit, with: StorageError(.full, "no space left"))
+            _ = try? await node.propose(7)
+            try await node.wait(for: halted)
+            #expect(try await node.query(0, .stale) == [5, 6])
+            #expect(await #expect(throws: RaftError.self) { try await node.query(0) }?.code == .halted)
+        }
+        disk.cutPower()
+        let node = try await start()
+        try await node.wait(for: halted)
+        #expect(await #expect(throws: RaftError.self) { try await node.query(0, .stale) }?.code == .halted)
+        await node.shutdown()
+    }
+
+    @Test("A state machine that has halted for good answers no stale read (C11)")
+    func noStaleReadsAfterFailure() async throws {
+        try await live(adding: [5]) { node in
+            _ = try? await node.propose(StoredList.poison)
+            #expect(await #expect(throws: RaftError.self) { try await node.query(0, .stale) }?.code == .halted)
+        }
+    }
 
     @Test("A snapshot syncs the state and copies nothing, and a power cut loses no write (C14, S11)")
     func powerCut() async throws {
@@ -198,7 +225,90 @@ struct StoredNodeTests {
         #expect(disk.numbers == [1, 2, 4])
     }
 
+    @Test("A backup takes no snapshot, and a stale one is given while the disk is full (S11, C13)")
+    func backupOnFullDisk() async throws {
+        let file = directory.path + "/backup"
+        try await live(adding: [1, 2]) { node in
+            disk.fail(.commit, with: StorageError(.full, "no space left"))
+            _ = try? await node.propose(3)
+            var bytes = Data()
+            try await node.backup(.stale).write { bytes += $0 }
+            try bytes.write(to: URL(filePath: file))
+            #expect(await node.status().snapshotIndex == .zero)
+        }
+        disk.fail(.commit, with: nil)
+        var recovery = RaftRecovery(StoredList(disk), as: 1, storage: storage("new"))
+        recovery.addresses = ["memory:1"]
+        try recovery.restore(from: file)
+        try await live(in: "new", adding: [4])
+        #expect(disk.numbers == [1, 2, 4])
+    }
+
+    @Test(
+        "Clients read large backups of one state at their own pace, and finished ones make way (S11, Q1)",
+        arguments: [false, true])
+    func streamedBackups(areInStep: Bool) async throws {
+        try await live(adding: [1]) { node in
+            disk.change { $0.committed.numbers = (0..<800_000).map { $0 << 40 } }
+            let bodies = BackupBodies(raft: node, idleTimeoutWhenFull: .max)
+            @Sendable func open() async throws -> SnapshotID {
+                try await withCheckedContinuation { done in bodies.openCopy { done.resume(returning: $0) } }.get().id
+            }
+            func read(_ id: SnapshotID, at offset: UInt64) async throws -> [UInt8] {
+                try await withCheckedContinuation { done in
+                    bodies.read(id, at: offset, count: 1_000_000, hasRoom: { true }) { done.resume(returning: $0) }
+                }.get()
+            }
+            let id = try await open()
+            try #require(try await open() == id && id.size > 5_000_000)
+            // The views keep their state.
+            disk.change { $0.committed.numbers = [] }
+            let offsets = Array(stride(from: 0, to: id.size, by: 1_000_000))
+            let inTurn = [0, 1].flatMap { client in offsets.map { (offset: $0, client: client) } }
+            var checksums: [UInt32] = [0, 0]
+            for (offset, client) in areInStep ? inTurn.sorted(by: { $0.offset < $1.offset }) : inTurn {
+                let bytes = try await read(id, at: offset)
+                checksums[client] = bytes.withUnsafeBytes { SnapshotBody.checksum(checksums[client], $0) }
+            }
+            #expect(checksums == [id.checksum, id.checksum])
+            #expect(await #expect(throws: RaftError.self) { try await read(id, at: 0) }?.code == .snapshotFailed)
+            for number in 1...4 {
+                _ = try await node.propose(number)
+                #expect(await eventually { (try? await open()) != nil })
+            }
+            #expect(bodies.count == 4)
+        }
+    }
+
     // MARK: Three nodes
+
+    @Test("A short leader hands over, and with two short voters every member takes only what frees room (D15)")
+    func shortOfRoom() async throws {
+        let nodes = try await cluster()
+        func setRoom(_ bytes: Int, of node: Int) async throws {
+            disks[node].change { $0.space = DiskSpace(total: 800, available: bytes) }
+            try await nodes[node].wait(for: RaftCondition("a measurement") { $0.isShortOfRoom == (bytes < 100) })
+        }
+        try await setRoom(99, of: 0)
+        try await nodes[0].wait(for: RaftCondition("another leader") { ![nil, 1].contains($0.leader?.id) })
+        _ = try await nodes[0].propose(1)
+        try await setRoom(99, of: 1)
+        for node in nodes {
+            try await node.wait(for: .leader(3))
+            // A negative number changes nothing while the news is on its way.
+            #expect(
+                await eventually {
+                    do throws(RaftError) { _ = try await node.propose(-1) } catch { return error.code == .diskFull }
+                    return false
+                })
+            let results = try await node.propose(batch: [0, 2, 0])
+            #expect(results.map { (try? $0.get()) != nil } == [true, false, false])
+        }
+        #expect(try await nodes[0].query(0) == [1, 0, 0, 0])
+        try await setRoom(200, of: 1)
+        #expect(await eventually { (try? await nodes[0].propose(3)) != nil })
+        for node in nodes { await node.shutdown() }
+    }
 
     @Test("A follower whose database is too old serves nothing from it, and gets a copy (C15, S11)")
     func followerBehind() async throws {

@@ -11,6 +11,8 @@ enum ApplyRequest: Sendable {
     case read(MachineRead, ReadProof)
     /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
+    /// End the call with a view of a state on disk, for a backup.
+    indirect case copy(CopyRequest)
     /// Sync a state on disk, which must have this entry. The closure gets the reason for a failure, or nil.
     case sync(through: LogIndex, @Sendable (String?) -> Void)
     /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.
@@ -25,6 +27,8 @@ enum ApplyRequest: Sendable {
     case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
     /// End the call with the metrics of the state machine. Does not wait for a snapshot.
     case measure(MetricsRequest)
+    /// Find out whether a state on disk is short of room. Does not wait for a snapshot.
+    case measureDisk
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.
@@ -95,6 +99,10 @@ struct ApplierState {
     /// The last entry that was ordered to be applied, and a snapshot that is not installed yet. They are tried again.
     var orderedThrough = LogIndex.zero
     var restoreRequest: ApplyRequest?
+    /// Whether the disk was short of room at its last measurement (rule D15).
+    var isShort = false
+    /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
+    var nextMeasurement: Instant?
 
     /// The condition of the state machine.
     enum Condition {
@@ -121,6 +129,9 @@ struct ApplierState {
         _modify { yield &replicated.sessions }
     }
 
+    /// Whether the state machine waits for its disk, and still has the state of its last commit (rule C13).
+    var isHaltedForNow: Bool { condition == .halted && postponed != nil && !isUnconfirmed }
+
     /// Whether new requests must wait.
     var isWaiting: Bool { isRestoring || isAwaitingState || isPaused }
 }
@@ -133,7 +144,7 @@ struct ApplierState {
 final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine.Output == Output {
     let isInline: Bool
     private let serialQueue: any SerialQueue
-    private let storage: any LogStorage
+    let storage: any LogStorage
     private let group: GroupID
     let options: EngineOptions
     private let gate: ReadGate?
@@ -270,6 +281,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             request.wasReached.store(true, ordering: .relaxed)
             return request.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
+        if case .measureDisk = order { return measureDisk(mayRelease: true) }
         if case .goOn = order {
             state.held = resumeAfterHalt() + state.held
             return endPause()
@@ -360,7 +372,10 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         switch order {
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
-        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .beat, .goOn, .finish: break
+        case .copy(let request): request.completion(.failure(.shuttingDown))
+        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .beat, .goOn,
+            .finish:
+            break
         }
     }
 
@@ -382,7 +397,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             }
             guard !state.isUnconfirmed || state.condition == .halted else { return read.fail(Self.unconfirmedState) }
             // By now the driver knows of the halt. Its error names the leader.
-            guard state.condition != .halted else { return report(.unproven(read)) }
+            let isExempt = read.acceptsHalt && state.isHaltedForNow
+            guard isExempt || state.condition != .halted else { return report(.unproven(read)) }
             // Take the state first, and then check the clock again (rule R4).
             let seen = machine
             switch gate?.verdict(on: proof) ?? .holds {
@@ -403,6 +419,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
                                 machine: $0, sessions: state.sessions, applied: state.applied)
                         }
                     })
+        case .copy(let request): request.end(in: state) { try machine.snapshot() }
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin):
             guard state.condition != .failed else { return }
@@ -436,7 +453,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         case .restored(let restoration, let release): release(restoration)
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
-        case .unreadable, .notStored, .measure, .beat, .goOn: break
+        case .unreadable, .notStored, .measure, .measureDisk, .beat, .goOn: break
         case .finish(let completion):
             if let store {
                 state.condition = .failed

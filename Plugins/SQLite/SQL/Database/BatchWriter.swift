@@ -41,6 +41,9 @@
             defer { mayCommit = false }
             sqlite3_busy_timeout(connection.handle, 50)
             let hasTable = try RecordTable.exists(in: connection, at: path)
+            try connection.setPragmas()
+            // These are stored in the file.
+            if !hasTable { try connection.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE") }
             let mode = try connection.withStatement("PRAGMA journal_mode = WAL") { statement in
                 let mode = try statement.step() ? statement.text(at: 0) : ""
                 // The change is committed by the last step.
@@ -53,8 +56,8 @@
             }
             try connection.execute(
                 """
-                PRAGMA synchronous = NORMAL; PRAGMA foreign_keys = ON; PRAGMA cache_size = -16384;
-                PRAGMA journal_size_limit = 33554432
+                PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16384; PRAGMA journal_size_limit = 33554432;
+                PRAGMA max_page_count = 4294967294
                 """)
             if !hasTable { try RecordTable.create(in: connection) }
             try DeferredKeys.setUp(connection)
@@ -107,6 +110,12 @@
                 return true
             }
             return counts.map { $1 == 1 ? "\($0)" : "\($0), \($1) times" }.sorted()
+        }
+
+        /// Returns the size of the pages that are not free.
+        func usedBytes() throws -> Int {
+            let pages = try connection.run("PRAGMA page_count") - connection.run("PRAGMA freelist_count")
+            return Int(try pages * connection.run("PRAGMA page_size"))
         }
 
         // MARK: Batches

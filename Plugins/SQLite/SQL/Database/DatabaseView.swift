@@ -21,14 +21,17 @@
         private let path: String
         private let views: ViewCounter
         private let connection: Mutex<RawConnection>
+        /// Whether the pages were found intact. A backup writes the view twice.
+        private let isChecked = Atomic(false)
 
         init(of path: String, countedIn views: ViewCounter) throws {
-            let connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: true)
+            let connection = try RawConnection(ScratchFiles.uri(of: path), isReadOnly: true)
             sqlite3_busy_timeout(connection.handle, 1000)
             // A table without row ids needs its collations to be opened, but a scan never calls them.
             sqlite3_collation_needed(connection.handle, nil) { _, handle, _, name in
                 sqlite3_create_collation(handle, name, SQLITE_UTF8, nil) { _, _, _, _, _ in 0 }
             }
+            try connection.setPragmas()
             try connection.pinLastCommit()
             self.path = path
             self.views = views
@@ -40,8 +43,10 @@
 
         func write(to sink: SnapshotSink) throws {
             try use { connection in
-                try checkPages(on: connection)
-                try SQLiteSnapshot.write(connection, to: sink, check: checkIsOpen)
+                if !isChecked.load(ordering: .relaxed) { try checkPages(on: connection) }
+                isChecked.store(true, ordering: .relaxed)
+                let pages = try UsedPages(of: connection, check: checkIsOpen)
+                try SQLiteSnapshot.write(connection, pages: pages, to: sink, check: checkIsOpen)
             }
         }
 

@@ -93,7 +93,7 @@
         }
 
         private func startWriting(_ files: DatabaseFiles) throws {
-            let connection = try connect(DatabaseFiles.uri(of: files.path) + "?vfs=\(CommandInputs.fileSystem)", false)
+            let connection = try connect(ScratchFiles.uri(of: files.path, basedOn: CommandInputs.fileSystem), false)
             let writer = BatchWriter(
                 connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
             do {
@@ -215,6 +215,20 @@
                 try writing.checkpointer.check()
                 try writing.writer.sync()
             }
+        }
+
+        // MARK: Room
+
+        public func measureDisk() -> DiskSpace? {
+            (try? writing?.writer.usedBytes()).flatMap { files?.measureDisk(usedBytes: $0) }
+        }
+
+        /// Empties the write-ahead log, which keeps its size also after a transaction that was undone.
+        public func releaseSpace() {
+            guard let writing, files?.size(of: "-wal") != 0, writing.views.count.load(ordering: .relaxed) == 0 else {
+                return
+            }
+            writing.checkpointer.truncateLog()
         }
 
         // MARK: Reads and snapshots

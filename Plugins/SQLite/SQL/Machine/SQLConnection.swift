@@ -128,8 +128,9 @@
         }
 
         private func prepareForCommands() throws {
-            // Some statements take one step more once the temporary database is open, so it is always open.
-            try raw.execute("PRAGMA recursive_triggers = OFF; SELECT 1 FROM sqlite_temp_master")
+            // Some statements take one step more once the temporary database is open, so it is always open. A later
+            // change of `temp_store` would close it.
+            try raw.execute("PRAGMA temp_store = FILE; SELECT 1 FROM sqlite_temp_master")
             // Only their modules can write to shadow tables then.
             raw.configure(SQLITE_DBCONFIG_DEFENSIVE, isOn: true)
             try LocalTime.refuse(on: raw)
