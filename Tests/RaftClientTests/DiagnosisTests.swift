@@ -223,6 +223,10 @@ struct DiagnosisTests {
         report.snapshot = RaftStatus.Transfer(index: 1, bytes: 3, acknowledgedBytes: 2)
         (report.usedBytes, report.reads, report.installedSnapshots, report.commitTimes) = (4, 5, 6, [7, 8])
         report.isDiskStalled = true
+        report.programVersion = 9
+        (report.refusals.after, report.refusals.through, report.refusals.indexes) = (10, 14, [11, 13])
+        report.refusalDifference = RefusalDifference(index: 11, refusedBy: 2, appliedBy: 3)
+        report.machineProblems = [StateMachineProblem("wrong", advice: "repair it")]
         let view = ClusterView(own: report, others: [MemberReport(Samples.status, state: .ready)])
         #expect(try ClusterView(decoding: view.encode()) == view)
         let bytes = report.encode()

@@ -27,6 +27,21 @@ private struct Total: StateMachine, Codable {
     }
 }
 
+/// A state machine that refuses negative numbers. A strict one also refuses zero, which would change nothing.
+private struct Guarded: StateMachine, Codable {
+    var isStrict = false
+    var total = 0
+
+    private enum CodingKeys: CodingKey { case total }
+
+    mutating func apply(_ amount: Int) throws {
+        guard amount >= (isStrict ? 1 : 0) else { throw CommandRefused("too small") }
+        total += amount
+    }
+
+    mutating func restore(from source: SnapshotSource) throws { total = (try source.decode() as Guarded).total }
+}
+
 /// Three embedded nodes, of which node 1 leads at first. Clients use only the address of node 2.
 private final class Trio<Machine: StateMachine> {
     private let directory: TemporaryDirectory
@@ -94,6 +109,13 @@ private final class Trio<Machine: StateMachine> {
         return found
     }
 
+    /// Returns the problems that `raftctl status` shows for different refusals.
+    func refusalProblems() async throws -> [Diagnosis.Problem] {
+        Diagnosis(try await client.clusterView()).problems.filter {
+            [.refusalsDiffer, .stateDiffers].contains($0.kind)
+        }
+    }
+
     func stop() async {
         await client.close()
         for node in nodes.values { await node.shutdown() }
@@ -146,6 +168,64 @@ struct VerifyTests {
         #expect(await trio.alarms() == [1, 2, 3])
         #expect(try await trio.client.metrics().contains("\nraft_state_differs 1"))
         await trio.stop()
+    }
+
+    @Test("A command that only one member refuses is a critical problem, until the states are found equal (C7)")
+    func differentRefusals() async throws {
+        let trio = try await Trio { Guarded(isStrict: $0 == 3) }
+        _ = try await trio[1].propose(batch: [1, -1])
+        try await trio[1].propose(0)
+        let index = await trio[1].status().commitIndex
+        while await trio.alarms() != [1, 2, 3] { _ = try await trio.client.clusterView() }
+        // No member remembers that entry after these.
+        _ = try await trio[1].propose(batch: Array(repeating: -1, count: 2 * RefusalHistory.capacity))
+        let problems = try await trio.refusalProblems()
+        #expect(problems.map(\.severity) == [.critical])
+        #expect(problems.first?.message.hasPrefix("node 3 has refused the command of entry \(index), and") == true)
+        #expect(trio.events.values.allSatisfy { $0.events(of: .stateDiffers).count == 1 })
+
+        #expect(try await trio.client.verify().isVerified)
+        #expect(try await trio.refusalProblems().isEmpty)
+        #expect(await trio.alarms().isEmpty)
+        await trio.stop()
+    }
+
+    @Test("Refusals that a member has skipped with a snapshot, or has forgotten, are no difference (C7)")
+    func equalRefusals() async throws {
+        let trio = try await Trio { _ in Guarded() }
+        for count in [3, RefusalHistory.capacity + 3] {
+            await trio[3].shutdown()
+            _ = try await trio[1].propose(batch: Array(repeating: -1, count: count))
+            let skipped = await trio[1].status().commitIndex
+            for node in [trio[1], trio[2]] {
+                try #require(try await eventually { try await node.compact() >= skipped })
+            }
+            try await trio.start(3, Guarded())
+            _ = try await trio[1].propose(batch: [-1, 1, -1])
+            let last = await trio[1].status().commitIndex
+            while try await trio.client.clusterView().reports.count(where: { $0.status.appliedIndex >= last }) < 3 {}
+            #expect(try await trio.refusalProblems().isEmpty)
+        }
+        await trio.stop()
+    }
+
+    @Test("No state is to be replaced while members run different releases (C16)", arguments: [1, 2])
+    func releases(version: Int) throws {
+        let ids: [NodeID] = [1, 2, 3]
+        let members = ids.map { Member(id: $0, incarnation: 1) }
+        let reports = members.map { member in
+            var report = MemberReport(
+                RaftStatus(member: member, clusterName: "a", role: .follower, term: 1), state: .ready)
+            report.programVersion = member.id == 3 ? 1 : version
+            return report
+        }
+        let comparison = StateComparison(
+            index: 7,
+            membership: try Membership(members: members.map { .init(member: $0, addresses: []) }, voters: ids),
+            digests: [1: .value(1), 2: .value(1), 3: .value(2)], reports: reports)
+        #expect(comparison.text.contains("Keep a copy of every state"))
+        #expect(comparison.text.contains("version 1: node 3\nversion 2: nodes 1, 2\n") == (version == 2))
+        #expect(comparison.text.contains("To replace the state of node 3") == (version == 1))
     }
 
     @Test("Equal states are found equal while commands arrive (C16)")

@@ -20,8 +20,9 @@ extension RaftClient {
             }
             return await group.reduce(into: [NodeID: StateDigest]()) { $0[$1.0] = $1.1 }
         }
+        let reports = (try? await clusterView())?.reports ?? []
         guard !Task.isCancelled else { throw RaftError(.cancelled, "the comparison was cancelled") }
-        let comparison = StateComparison(index: index, membership: membership, digests: digests)
+        let comparison = StateComparison(index: index, membership: membership, digests: digests, reports: reports)
         await withDiscardingTaskGroup { group in
             for (node, verdict) in comparison.verdicts {
                 group.addTask { _ = await self.digest(DigestRequest(node: node, index: index, verdict: verdict)) }

@@ -10,6 +10,9 @@ public struct StateComparison: Hashable, Sendable {
         public let digest: UInt64?
         /// The reason why it was not compared; nil if it was.
         public let reason: String?
+        /// The highest version of the state machine that its program knows, and the library of that state machine, such
+        /// as `version 2 with SQLite 3.40.1`. Nil if it has sent no report.
+        public fileprivate(set) var release: String?
     }
 
     /// The entry after which the states were compared.
@@ -19,17 +22,23 @@ public struct StateComparison: Hashable, Sendable {
     /// All members, in the order of `membership`.
     public let members: [Member]
 
-    package init(index: LogIndex, membership: Membership, digests: [NodeID: StateDigest]) {
+    package init(index: LogIndex, membership: Membership, digests: [NodeID: StateDigest], reports: [MemberReport] = [])
+    {
         self.index = index
         self.membership = membership
         members = membership.members.map { record in
             let id = record.member.id
-            return switch digests[id] {
-            case .value(let digest): Member(id: id, digest: digest, reason: nil)
-            case .pending(let reason): Member(id: id, digest: nil, reason: "the time is up, and \(reason)")
-            case .missing(let reason): Member(id: id, digest: nil, reason: reason)
-            case nil: Member(id: id, digest: nil, reason: "it is a witness, which has no state")
+            var member =
+                switch digests[id] {
+                case .value(let digest): Member(id: id, digest: digest, reason: nil)
+                case .pending(let reason): Member(id: id, digest: nil, reason: "the time is up, and \(reason)")
+                case .missing(let reason): Member(id: id, digest: nil, reason: reason)
+                case nil: Member(id: id, digest: nil, reason: "it is a witness, which has no state")
+                }
+            member.release = reports.first { $0.status.node == id }.map { report in
+                "version \(report.programVersion)" + (report.status.library.map { " with \($0)" } ?? "")
             }
+            return member
         }
     }
 
@@ -59,6 +68,11 @@ public struct StateComparison: Hashable, Sendable {
         guard let majority else { return [] }
         return members.filter { $0.digest != nil && !majority.contains($0.id) }.map(\.id)
     }
+
+    /// Whether the members that were compared run different releases. A majority may then be wrong.
+    ///
+    /// Two programs with the same version of the state machine and the same library count as one release.
+    public var hasDifferentReleases: Bool { Set(members.filter { $0.digest != nil }.compactMap(\.release)).count > 1 }
 
     /// The members that have a state and were not compared.
     public var missing: [NodeID] {

@@ -7,6 +7,7 @@ extension Diagnosis {
         package enum Kind: String, Sendable {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
+            case refusalsDiffer, stateMachine
         }
 
         /// The urgency of a problem, the highest first.
@@ -107,7 +108,13 @@ extension Diagnosis {
                 advice: "check the disk on its host; the node resumes by itself when the write ends",
                 run: "journalctl --dmesg --pager-end")
         }
-        if report.stateDiffers {
+        for problem in report.machineProblems {
+            add(
+                .stateMachine, .warning, saying: "node \(id): \(problem.message)", advice: problem.advice,
+                run: Problem.watch)
+        }
+        // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
+        if report.stateDiffers, report.refusalDifference == nil {
             add(
                 .stateDiffers, .critical, saying: "the state of node \(id) differs from that of other members",
                 advice: "see “States that differ” in the guide “Emergencies”; a new comparison prints the steps",
@@ -154,6 +161,16 @@ extension Diagnosis {
                     kind: .changing, severity: .notice, node: nil,
                     message: "the membership is changing\(old) to the voters \(Self.list(membership.voters))",
                     advice: "wait; another change is refused until then", command: "raftctl member list"))
+        }
+        if let first = view.reports.compactMap(\.refusalDifference).min(by: { $0.index < $1.index }) {
+            found.append(
+                Problem(
+                    kind: .refusalsDiffer, severity: .critical, node: nil,
+                    message: "node \(first.refusedBy) has refused the command of entry \(first.index), and node "
+                        + "\(first.appliedBy) has applied it, so their states may differ",
+                    advice: "stop an upgrade that is under way, and see “States that differ” in the guide "
+                        + "“Emergencies”; a comparison that finds equal states ends this alarm",
+                    command: "raftctl verify"))
         }
         if status.role == .leader, let problem = Problem.version(status) {
             found.append(status.availableVersion == nil ? delayingRestart(problem) : problem)

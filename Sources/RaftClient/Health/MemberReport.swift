@@ -42,6 +42,14 @@ package struct MemberReport: Hashable, Sendable {
     package var installedSnapshots: UInt64 = 0
     /// The counts of `RaftMetrics.proposeToCommit`; empty if it does not lead.
     package var commitTimes: [UInt64] = []
+    /// The highest version of the state machine that its program knows.
+    package var programVersion = 1
+    /// The latest entries that its state machine has refused. Only other members get them.
+    package var refusals = RefusedEntries()
+    /// The first difference that it has found between its refusals and those of another member (rule C7).
+    package var refusalDifference: RefusalDifference?
+    /// The problems that its state machine names.
+    package var machineProblems: [StateMachineProblem] = []
 
     package init(_ status: RaftStatus, state: MemberState) {
         self.status = status
@@ -65,6 +73,10 @@ package struct MemberReport: Hashable, Sendable {
         }
         writer.write(UInt8(commitTimes.count))
         for count in commitTimes { writer.write(count) }
+        writer.write(UInt32(clamping: programVersion))
+        writer.write(refusals)
+        writer.write(refusalDifference)
+        writer.write(machineProblems)
         return writer.bytes
     }
 
@@ -93,6 +105,53 @@ package struct MemberReport: Hashable, Sendable {
             lost[id] = .milliseconds(try reader.readBounded())
         }
         for _ in 0..<(try reader.read(UInt8.self)) { commitTimes.append(try reader.read()) }
+        programVersion = Int(try reader.read(UInt32.self))
+        refusals = try reader.readRefusals()
+        refusalDifference = try reader.readRefusalDifference()
+        for _ in 0..<(try reader.read(UInt8.self)) {
+            machineProblems.append(StateMachineProblem(try reader.readString(), advice: try reader.readString()))
+        }
+    }
+}
+
+extension ByteWriter {
+    fileprivate mutating func write(_ refusals: RefusedEntries) {
+        write(refusals.after.rawValue)
+        write(refusals.through.rawValue)
+        write(UInt16(refusals.indexes.count))
+        for index in refusals.indexes { write(index.rawValue) }
+    }
+
+    fileprivate mutating func write(_ difference: RefusalDifference?) {
+        write(difference?.index.rawValue ?? 0)
+        guard let difference else { return }
+        write(difference.refusedBy.rawValue)
+        write(difference.appliedBy.rawValue)
+    }
+
+    /// Writes the beginnings of the first problems, so that the report stays small.
+    fileprivate mutating func write(_ problems: [StateMachineProblem]) {
+        let problems = problems.prefix(4)
+        write(UInt8(problems.count))
+        for text in problems.flatMap({ [$0.message, $0.advice] }) {
+            writeString(String(decoding: text.utf8.prefix(1000), as: UTF8.self))
+        }
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func readRefusals() throws(WireError) -> RefusedEntries {
+        var refusals = RefusedEntries()
+        refusals.after = LogIndex(try readBounded())
+        refusals.through = LogIndex(try readBounded())
+        for _ in 0..<(try read(UInt16.self)) { refusals.indexes.append(LogIndex(try readBounded())) }
+        return refusals
+    }
+
+    fileprivate mutating func readRefusalDifference() throws(WireError) -> RefusalDifference? {
+        let index = LogIndex(try readBounded())
+        guard index != .zero else { return nil }
+        return RefusalDifference(index: index, refusedBy: NodeID(try read()), appliedBy: NodeID(try read()))
     }
 }
 

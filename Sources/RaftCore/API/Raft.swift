@@ -27,6 +27,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Whether the state machine keeps its state on disk.
     package let isStored: Bool
     let openBackups = BackupPlace.Count()
+    /// Returns the problems of a state on disk. Any thread may call it.
+    package let machineProblems: @Sendable () -> [StateMachineProblem]
     private let termination: Termination
     private let isShuttingDown = Atomic<Bool>(false)
     /// The end of the first call of ``shutdown()``.
@@ -40,9 +42,11 @@ public final class Raft<Machine: StateMachine>: Sendable {
         let termination = Termination()
         let release = MachineRelease(of: machine)
         let recovered = opened.recovered
+        var versions = release.versions
+        versions.machine = opened.usableVersion ?? versions.machine
         var engine = RaftEngine(
             options: startup.options, group: .first, hardState: opened.hardState, recovered: recovered,
-            versions: release.versions, seed: environment.random())
+            versions: versions, seed: environment.random())
         engine.times.log.stampsAll = release.usesTime
         engine.snapshots.isStored = opened.store != nil
         host = NodeHost(
@@ -58,6 +62,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         self.release = release
         isWrapper = machine is any MachineWrapper
         isStored = opened.store != nil
+        machineProblems = { [store = opened.store] in store?.problems ?? [] }
         self.termination = termination
         startup.tracer.info(
             .storageRecovered,

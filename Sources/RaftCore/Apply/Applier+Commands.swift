@@ -30,6 +30,7 @@ extension MachineApplier {
         guard !state.isWitness else {
             // A witness applies no commands. Only its applied index advances.
             state.applied = batch.isEmpty ? state.applied : batch.lastIndex
+            refusals.forget(through: state.applied)
             pulse.stepped()
             return
         }
@@ -123,6 +124,7 @@ extension MachineApplier {
     ) throws {
         if let refusal = error as? CommandRefused {
             state.applied = index
+            afterCommit { [refusals] in refusals.record(index) }
             if let call { keep(refusal, of: call) }
             return failAfterCommit(proposal, RaftError(refusal: refusal))
         }

@@ -153,6 +153,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     private let readers: ReaderPool?
     /// Computes the digests that entries ask for; nil where no client can ask for them.
     let digests: StateDigests?
+    let refusals: RefusalHistory
     /// The versions of the state machine that this program knows.
     let release: MachineRelease
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
@@ -180,7 +181,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         gauge: AppliedGauge = AppliedGauge(), pulse: LivenessCounters = LivenessCounters(),
         tally: ProposalTally = ProposalTally(), forwarded: ForwardedCalls = ForwardedCalls(),
         crashes: CrashCounter = CrashCounter(), streams: StreamHub = StreamHub { _ in }, store: StateStore? = nil,
-        readers: ReaderPool? = nil, digests: StateDigests? = nil,
+        readers: ReaderPool? = nil, digests: StateDigests? = nil, refusals: RefusalHistory = RefusalHistory(),
         clock: @escaping @Sendable () -> UInt64 = { 0 }, tracer: RaftTracer = .silent,
         report: @escaping @Sendable (Mail) -> Void
     ) {
@@ -202,6 +203,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         self.store = store
         self.readers = readers
         self.digests = digests
+        self.refusals = refusals
         release = MachineRelease(of: machine)
         self.clock = clock
         self.tracer = tracer
@@ -224,6 +226,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             if !state.hasBegun {
                 state.hasBegun = true
                 if let store { resume(from: store) }
+                refusals.forget(through: state.applied)
                 if release.usesTime { showTimer() }
             }
             let heldBefore = state.held.count
@@ -332,6 +335,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         (restoration as? MachineRestoration<Machine>)?.exchange(with: &machine)
         streams.stateReplaced()
         state.replicated = store?.committed ?? FrameworkState(at: restoration.snapshot, restoration.sessions)
+        refusals.forget(through: state.applied)
         do { try store?.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
         gauge.show(state.sessions)
         // The snapshot may contain commands that this node has forwarded (rule W7).
@@ -421,6 +425,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             guard !snapshot.isWithoutBody else {
                 state.isWitness = true
                 state.applied = snapshot.last.index
+                refusals.forget(through: state.applied)
                 report(.input(.applied(through: state.applied)))
                 return
             }

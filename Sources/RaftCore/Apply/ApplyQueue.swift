@@ -17,6 +17,7 @@ final class ApplyQueue {
     let streams: StreamHub
     /// The digests of the state. Any thread may use them.
     let digests: StateDigests
+    let refusals: RefusalHistory
     private let applier: any Applier
     private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
@@ -51,6 +52,9 @@ final class ApplyQueue {
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
         readers = store.map { _ in ReaderPool(in: environment, limit: engine.options.inboxCalls) }
         digests = StateDigests(after: engine.log.last, tracer: tracer) { environment.makeQueue(for: .snapshot) }
+        refusals = RefusalHistory(tracer: tracer)
+        // The applier may get its first request much later.
+        refusals.forget(through: engine.appliedIndex)
         storedAtStart = store?.committed.last.index ?? .zero
         batchSize = engine.options.applyBatch
         hasMetrics = !machine.metrics.isEmpty
@@ -60,7 +64,7 @@ final class ApplyQueue {
             machine: machine, applied: engine.appliedIndex, serialQueue: ownQueue ?? environment.driverQueue,
             isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
             gate: gate, gauge: gauge, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
-            crashes: crashes, streams: streams, store: store, readers: readers, digests: digests,
+            crashes: crashes, streams: streams, store: store, readers: readers, digests: digests, refusals: refusals,
             clock: environment.readClock, tracer: tracer, report: { mailbox.post($0) })
     }
 

@@ -67,6 +67,12 @@ package final class StateStore: @unchecked Sendable {
 
     func sync() throws { try machine.sync() }
 
+    /// Returns the highest version that the node can offer to its cluster (rule C10).
+    package func usableVersion() -> Int { max(1, min(machine.usableVersion(), type(of: machine).version)) }
+
+    /// The problems of the state machine. Any thread may read them.
+    package var problems: [StateMachineProblem] { machine.problems }
+
     /// Replaces the state with that of a snapshot.
     func install(_ source: SnapshotSource, as state: FrameworkState) throws {
         try isClosed.withLock { isClosed in

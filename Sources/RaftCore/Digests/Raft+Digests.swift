@@ -3,6 +3,9 @@ package import RaftTracing
 
 // The calls of a server whose client compares the states of the members (rule C16). Completions must not block.
 extension Raft {
+    /// The latest refusals of the state machine, which members compare without a client (rule C7).
+    package var refusals: RefusalHistory { driver.applyQueue.refusals }
+
     /// Appends the entry at which every member computes a digest of its state. Only the leader does this.
     /// - Parameter completion: Gets the index of the entry, when this node has applied it.
     package func requestDigests(
@@ -21,6 +24,7 @@ extension Raft {
     ) {
         let digests = driver.applyQueue.digests
         if let verdict { digests.record(verdict, at: index) }
+        if verdict == .agrees, case .value? = digests.digest(at: index) { refusals.confirm(through: index) }
         // The status comes first: a digest is begun before its entry counts as applied.
         status { completion(digests.digest(at: index) ?? $0.reasonForNoDigest(at: index)) }
     }

@@ -10,6 +10,7 @@
 /// | calls | thread |
 /// |---|---|
 /// | `withReader(_:)`, `answer(_:)`, `stream(_:after:)` | up to 16 threads that may block, beside all other calls |
+/// | ``problems`` | any thread, beside all other calls |
 /// | the methods of a ``SnapshotView`` | threads that may block, beside all other calls |
 /// | all others | one call at a time, on threads that may block |
 ///
@@ -53,6 +54,37 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
     /// Closes the files. Readers and views may still be in use: they may finish or throw. Later ones throw.
     func close()
+
+    /// Returns the highest version to which the state can be changed. Default: ``StateMachine/version``.
+    ///
+    /// A node calls it once, after ``open()``, and reports the result to the other members. The cluster raises its
+    /// version no further (rule C10). So try new migrations here, without changing the state, and name one that fails
+    /// in ``problems``.
+    func usableVersion() -> Int
+
+    /// The problems that an operator should know of, although the state machine works. Default: none.
+    ///
+    /// `raftctl status` shows the first four as warnings. They are read about once a second, also after ``close()``,
+    /// and that must not block. They are not replicated, so no result of a command may depend on them.
+    var problems: [StateMachineProblem] { get }
+}
+
+extension StoredStateMachine {
+    public func usableVersion() -> Int { Self.version }
+    public var problems: [StateMachineProblem] { [] }
+}
+
+/// A problem that a ``StoredStateMachine`` shows to operators.
+public struct StateMachineProblem: Hashable, Sendable {
+    /// The description of what is wrong, in one line.
+    public var message: String
+    /// The step that helps, in one line.
+    public var advice: String
+
+    public init(_ message: String, advice: String) {
+        self.message = message
+        self.advice = advice
+    }
 }
 
 /// The error of a ``StoredStateMachine`` whose database has undone earlier commands of the batch, because of this one.

@@ -39,6 +39,9 @@ extension Raft {
     /// The path of the storage's data directory; nil if it has none.
     package var dataDirectory: String? { host.storage.log.place?.path }
 
+    /// The highest version of the state machine that this program knows.
+    package var programVersion: Int { release.version }
+
     /// Calls back on the driver's queue; never if the node was shut down.
     package func vitals(completion: @escaping @Sendable (NodeVitals) -> Void) { host.mailbox.post(.vitals(completion)) }
 

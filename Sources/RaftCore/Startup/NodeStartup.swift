@@ -29,6 +29,8 @@ package struct NodeStartup: Sendable {
         package var recovered: RecoveredGroup
         var crashes: CrashCounter
         var store: StateStore?
+        /// The highest version to which a state on disk can be changed; nil for a state in memory.
+        var usableVersion: Int?
     }
 
     /// Opens the storage on its own queue, so that the caller's thread does not wait for a disk.
@@ -176,6 +178,17 @@ package struct NodeStartup: Sendable {
         return crashes
     }
 
+    /// Returns the highest version that a state on disk can use, and reports if the program knows a later one.
+    private func usableVersion(of store: StateStore) -> Int {
+        let usable = store.usableVersion()
+        guard usable < versions.machine else { return usable }
+        let reason = store.problems.map { "\($0.message); \($0.advice)" }.joined(separator: "; ")
+        tracer.error(
+            .upgradeBlocked, "this node cannot use version \(usable + 1) of the state machine: \(reason)",
+            fields: [.reason(reason)])
+        return usable
+    }
+
     /// Opens the storage, checks it and counts the start. Blocks for as long as the disk does.
     package func open(_ provider: StorageProvider, in environment: any RuntimeEnvironment) throws -> Opened {
         let storage = try makeStorage(provider)
@@ -232,7 +245,7 @@ package struct NodeStartup: Sendable {
             ])
             return Opened(
                 storage: storage, hardState: hardState, recovered: recovered, crashes: openCrashCounter(in: storage),
-                store: store)
+                store: store, usableVersion: store.map(usableVersion(of:)))
         } catch {
             store?.close()
             storage.close()

@@ -148,6 +148,7 @@ extension Diagnosis.Problem {
         case .lostData: "node \(node) takes part again"
         case .lagging: "node \(node) has caught up"
         case .snapshot, .noQuorum, .changing, .version: nil
+        case .refusalsDiffer, .stateMachine: nil
         }
     }
 }

@@ -69,6 +69,9 @@ package final class HealthMonitor: Sendable {
     /// The silence after which a connected member counts as lost.
     private let silenceLimit: Duration
     private let disk: DiskGauge?
+    private let refusals: RefusalHistory
+    private let machineProblems: @Sendable () -> [StateMachineProblem]
+    private let programVersion: Int
     private let alarms = AlarmThread(name: "raft-health")
     private let shared = Mutex(Shared())
     private let work = Mutex(Work())
@@ -84,6 +87,9 @@ package final class HealthMonitor: Sendable {
         self.clock = clock
         silenceLimit = max(.seconds(3), raft.options.electionTimeout.upperBound * 2)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
+        refusals = raft.refusals
+        machineProblems = raft.machineProblems
+        programVersion = raft.programVersion
         raft.receiveReports { [weak self] sender, bytes in
             self?.post { inbox in
                 guard inbox.askers.count + inbox.reports.count < 2 * Membership.maximumMembers else { return }
@@ -203,8 +209,13 @@ package final class HealthMonitor: Sendable {
         let leader = status.leader.flatMap { work.reports[$0.id]?.report }
         work.readiness.record(sample(vitals, leader: leader), at: now)
         shared.withLock { $0.readiness = work.readiness }
+        compareRefusals(with: &work, status)
         let own = report(vitals, state: work.readiness.state)
-        if !work.askers.isEmpty { send(own.forPeers.encode(), Array(exchange(&work.askers, with: []))) }
+        if !work.askers.isEmpty {
+            var report = own.forPeers
+            report.refusals = refusals.latest(through: status.appliedIndex)
+            send(report.encode(), Array(exchange(&work.askers, with: [])))
+        }
         switch work.phase {
         case .firstLook:
             // A node that is behind may not know all members yet.
@@ -221,6 +232,17 @@ package final class HealthMonitor: Sendable {
             }
             finish(ClusterView(own: own, others: others.values.map(\.report)), &work, at: now)
         case .idle, .waiting: break
+        }
+    }
+
+    /// Compares the refusals in new reports with this node's (rule C7), and then drops them: operators need only the
+    /// result.
+    private func compareRefusals(with work: inout Work, _ status: RaftStatus) {
+        for (id, last) in work.reports where last.report.refusals != RefusedEntries() {
+            if last.report.status.cluster == status.cluster {
+                refusals.compare(status, with: last.report.refusals, of: id)
+            }
+            work.reports[id]?.report.refusals = RefusedEntries()
         }
     }
 
@@ -256,6 +278,9 @@ package final class HealthMonitor: Sendable {
         report.hasCommittedInTerm = vitals.hasCommittedInTerm
         report.isDiskStalled = vitals.isDiskStalled
         report.stateDiffers = metrics.stateDiffers
+        report.refusalDifference = refusals.difference
+        report.machineProblems = machineProblems()
+        report.programVersion = programVersion
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {
             report.lost[id] = time
         }

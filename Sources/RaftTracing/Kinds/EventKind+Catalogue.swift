@@ -17,7 +17,7 @@ extension EventKind {
         .frameRefused, .peerAmnesiac, .conflictRepaired, .entriesTruncated, .proposalsUnknown, .logDamaged,
         .logRepaired,
         .peerDamaged, .protocolViolation, .messageIgnored, .messageRefused, .nodeFenced, .nodeAmnesiac, .nodeDisowned,
-        .machineHalted, .machineResumed, .machineCrashed, .stateDiffers, .timerStuck,
+        .machineHalted, .machineResumed, .machineCrashed, .stateDiffers, .upgradeBlocked, .timerStuck,
         .storageOpened, .storageRecovered, .storageFailed, .diskStalled, .diskFull, .diskRoom, .storageRepaired,
         .storageDiscarded, .mapGrown, .storageCompacted, .markMissing, .listenerStarted, .listenerRemoved,
         .clientConnected, .clientRefused, .sessionOpened, .sessionExpired,

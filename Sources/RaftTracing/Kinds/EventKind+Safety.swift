@@ -62,6 +62,12 @@ extension EventKind {
             "This node's state differs from that of other members. raftctl verify says how to replace it.")
     }
 
+    @inlinable package static var upgradeBlocked: EventKind {
+        EventKind(
+            "raft.upgrade.blocked", id: "29c15ff18d2c41b493e525b2eaf30ab8", level: .error, fields: "reason",
+            "The state cannot be changed to a later version of the state machine. The cluster keeps its version.")
+    }
+
     @inlinable package static var timerStuck: EventKind {
         EventKind(
             "raft.timer.stuck", id: "121eb247175541cfac8dafc2dbbdb940", level: .warning, fields: "count reason",

@@ -3,6 +3,7 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftPlatform
+import RaftTracing
 
 /// The command `raftctl verify`.
 struct VerifyCommand: AsyncParsableCommand {
@@ -53,14 +54,14 @@ extension StateComparison {
             let reason = member.reason.map { ": \($0)" } ?? ""
             table.add(["\(member.id)", member.digestText ?? "-", result(of: member) + reason])
         }
-        return table.text + advice
+        return table.text + releases + advice
     }
 
     var json: JSON {
         let list = members.map { member -> JSON in
             [
                 "id": member.id.rawValue, "digest": member.digestText, "result": result(of: member),
-                "reason": member.reason,
+                "reason": member.reason, "release": member.release,
             ]
         }
         return [
@@ -77,19 +78,33 @@ extension StateComparison {
         return groups[group].count > 1 || isVerified ? "equal" : "alone"
     }
 
+    private var releases: String {
+        guard hasDifferentReleases else { return "" }
+        let lines = Set(members.compactMap(\.release)).sorted().map { release in
+            EscapedText.line("\(release): " + named(members.filter { $0.release == release }.map(\.id))) + "\n"
+        }
+        return "\nThe members run different releases of the state machine:\n" + lines.joined()
+    }
+
     private var advice: String {
         if isVerified { return "all states are equal at entry \(index)\n" }
         guard groups.count > 1 else { return "" }
-        guard let source = majority?.first(where: { membership.isVoter($0) }) else {
-            return """
+        var text = """
 
-                No state has a majority of the voters, so any of them may be the right one. Replace none yet.
+            Keep a copy of every state before you replace or upgrade a node. It shows the cause, and may be the only \
+            one with some acknowledged writes: a faulty release makes the same mistake on each node that runs it.
+
+            """
+        guard !hasDifferentReleases, let source = majority?.first(where: { membership.isVoter($0) }) else {
+            let doubt =
+                hasDifferentReleases ? "One of the releases may be faulty" : "No state has a majority of the voters"
+            return text + """
+                \(doubt), so any state may be the right one. Replace none yet.
                 See “States that differ” in the guide “Emergencies”.
 
                 """
         }
-        var text = "\nKeep a copy of what you remove: it shows the cause. If the state machine is not deterministic, "
-        text += "correct it first.\n"
+        text += "If the state machine is faulty or not deterministic, correct it first.\n"
         for node in differing {
             text += """
 

@@ -21,7 +21,7 @@ public struct RaftMetrics: Hashable, Sendable {
     /// The streams that are open on this node, of its own program and of clients.
     public var openStreams = 0
     /// Whether the last `raftctl verify` found that this node's state differs from the majority's, or found different
-    /// states and no majority (rule C16).
+    /// states and no majority (rule C16). Also true if this node and another one have not refused the same commands.
     public var stateDiffers = false
     /// Messages of peers that were dropped because the node's inbox was full (rule N2).
     public var inboxDropped: UInt64 = 0
