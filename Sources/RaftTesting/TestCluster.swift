@@ -27,10 +27,17 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// Creates a cluster whose state machine has this state.
     ///
     /// If a stored state machine cannot be opened, ``failure`` has the reason.
-    public convenience init(_ machine: Machine) { self.init(machine) {} }
+    /// - Parameters:
+    ///   - machine: The state machine.
+    ///   - version: The version that the cluster uses, unless a state on disk has a later one. With an older version
+    ///     than the state machine knows, it runs as during a rolling upgrade, until ``raiseVersion(to:)``.
+    public convenience init(_ machine: Machine, version: Int = Machine.version) {
+        self.init(machine, version: version) {}
+    }
 
-    init(_ machine: Machine, delay: @escaping @Sendable () async -> Void) {
-        let first = TestClusterState(machine: machine)
+    init(_ machine: Machine, version: Int = Machine.version, delay: @escaping @Sendable () async -> Void) {
+        precondition((1...Machine.version).contains(version), "the state machine does not know version \(version)")
+        let first = TestClusterState(machine: machine, version: version)
         clock.advance(to: first.time)
         state = Mutex(first)
         threads = machine.stored.map { _ in
@@ -76,6 +83,16 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         }
     }
 
+    /// The version of the state machine that the cluster uses. Commands that need a later one fail with `notSupported`.
+    public var version: Int { state.withLock { $0.version } }
+
+    /// Puts a later version in use, as a cluster does when all members are upgraded (rule C10).
+    /// - Throws: `notSupported` if the state machine cannot use that version; the cluster then goes on as before.
+    ///   `halted` if a stored state machine fails to change its state.
+    public func raiseVersion(to version: Int = Machine.version) throws(RaftError) {
+        try state.withLock { state throws(RaftError) in try state.raiseVersion(to: version) }
+    }
+
     /// Moves the log's time forward. Each timer that becomes due is applied at its deadline, unless ``failure`` is set.
     public func advance(by duration: Duration) {
         let time = state.withLock { state in
@@ -111,6 +128,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         (status.flushedIndex, status.lastIndex) = (applied, applied)
         // The members are valid.
         status.membership = (try? Membership(members: members, voters: [1, 2])) ?? Membership()
+        status.membership.versions.machine = version
         status.isMembershipCommitted = true
         status.isDiskFull = failure?.code == .diskFull
         return status

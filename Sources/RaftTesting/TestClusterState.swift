@@ -22,6 +22,7 @@ struct TestClusterState<Machine: StateMachine> {
 
     private(set) var machine: Machine
     private(set) var applied: LogIndex = 0
+    private(set) var version: Int
     private(set) var time = Duration.zero
     private(set) var calls: [Call] = []
     private(set) var isClosed = false
@@ -39,8 +40,9 @@ struct TestClusterState<Machine: StateMachine> {
 
     var failure: RaftError? { finalFailure ?? injectedFailure }
 
-    init(machine: Machine) {
+    init(machine: Machine, version: Int) {
         self.machine = machine
+        self.version = version
         do {
             store = try machine.stored.map(StateStore.init(opening:))
             if let store { try resume(from: store) }
@@ -56,10 +58,35 @@ struct TestClusterState<Machine: StateMachine> {
         guard last.version <= Machine.version else {
             throw StorageError(.tooNew, "its state has version \(last.version), and it knows only \(Machine.version)")
         }
-        guard applied == .zero || last.version < Machine.version else { return }
+        version = max(version, last.version)
+        guard applied == .zero || last.version < version else { return }
         // A cluster begins, and raises its version, with an entry without a command. A database makes its tables there.
         advanceToNextEntry()
         try commit(to: store)
+    }
+
+    mutating func raiseVersion(to next: Int) throws(RaftError) {
+        if let failure { throw failure }
+        guard next > version else { return }
+        guard next <= store?.usableVersion() ?? Machine.version else {
+            let reasons = (store?.problems ?? []).map { ": \($0.message)" }.joined()
+            throw RaftError(.notSupported, "the state machine cannot use version \(next)\(reasons)")
+        }
+        version = next
+        advanceToNextEntry()
+        guard let store else { return }
+        do { try commit(to: store) } catch {
+            applied = store.rollback().last.index
+            throw halt(because: error)
+        }
+        streams?.stateReplaced()
+    }
+
+    private mutating func halt(because cause: any Error) -> RaftError {
+        let reason = "the state machine has halted before entry \(applied.next): \(cause)"
+        let halt = RaftError(.halted, reason, outcome: .rejected)
+        finalFailure = halt
+        return halt
     }
 
     mutating func close() {
@@ -74,7 +101,7 @@ struct TestClusterState<Machine: StateMachine> {
 
     /// Applies the commands of a caller as one batch.
     mutating func propose(_ commands: [Machine.Command]) -> [Outcome] {
-        let encoded = commands.map { command in Result { try Machine.encoded(command) } }
+        let encoded = commands.map(admit)
         var results = apply(zip(commands, encoded).compactMap { (try? $1.get()) == nil ? nil : $0 })[...]
         return encoded.map { bytes in
             switch bytes {
@@ -82,9 +109,20 @@ struct TestClusterState<Machine: StateMachine> {
                 let result = results.removeFirst()
                 calls.append(Call(command: bytes, result: result))
                 return result
-            case .failure(let error):
-                return .failure(RaftError(.refused, "the command cannot be encoded: \(error)", outcome: .rejected))
+            case .failure(let error): return .failure(error)
             }
+        }
+    }
+
+    /// Returns the encoded command, or the reason why it does not reach the log (rule C9).
+    private func admit(_ command: Machine.Command) -> Result<[UInt8], RaftError> {
+        let needed = Machine.version(of: command)
+        guard needed <= version else {
+            let reason = "the command needs version \(needed) of the state machine, and the cluster uses \(version)"
+            return .failure(RaftError(.notSupported, reason))
+        }
+        return Result { try Machine.encoded(command) }.mapError {
+            RaftError(.refused, "the command cannot be encoded: \($0)", outcome: .rejected)
         }
     }
 
@@ -127,7 +165,7 @@ struct TestClusterState<Machine: StateMachine> {
     private mutating func advanceToNextEntry() {
         applied = applied.next
         let time = Machine.usesTime ? time : .zero
-        machine.advance(to: EntryPosition(index: applied, time: time, version: Machine.version))
+        machine.advance(to: EntryPosition(index: applied, time: time, version: version))
     }
 
     // MARK: A state on disk
@@ -166,9 +204,7 @@ struct TestClusterState<Machine: StateMachine> {
             if failed.cause is TransactionLost, failed.position > 0 {
                 return results + applyAndCommit(Array(commands[failed.position...]), to: store)
             }
-            let reason = "the state machine has halted before entry \(applied.next): \(failed.cause)"
-            let halt = RaftError(.halted, reason, outcome: .rejected)
-            finalFailure = halt
+            let halt = halt(because: failed.cause)
             return results + commands[failed.position...].map { _ in .failure(halt) }
         }
     }
@@ -177,7 +213,7 @@ struct TestClusterState<Machine: StateMachine> {
         var state = store.committed
         // A real node refuses the database of this cluster.
         (state.last, state.cluster) = (LogID(term: 1, index: applied), ClusterID(high: 0, low: 1))
-        state.version = Machine.version
+        state.version = version
         if Machine.usesTime { _ = state.sessions.advance(to: UInt64(clamping: time.attoseconds / 1_000_000_000)) }
         try store.commit(&state)
     }

@@ -124,6 +124,11 @@ extension StateMachine {
     /// - Returns: The encoded output, or the refusal.
     fileprivate mutating func outcome(of command: [UInt8], in version: Int) throws -> Result<[UInt8], CommandRefused> {
         advance(to: EntryPosition(index: 1, version: version))
+        return try outcome(ofEncoded: command)
+    }
+
+    /// Applies an encoded command, and returns the encoded output or the refusal.
+    mutating func outcome(ofEncoded command: [UInt8]) throws -> Result<[UInt8], CommandRefused> {
         var bytes: [UInt8] = []
         do {
             try command.withUnsafeBytes { command in

@@ -41,4 +41,9 @@ extension ConformanceProperty {
         "failing-disk",
         "After an I/O error the files have a whole commit. If the sync has returned, it is the last one.",
         rules: "D2")
+    package static let rollingUpgrade = ConformanceProperty(
+        "rolling-upgrade",
+        "Until the new version is in use, both releases give the same results, and read each other's files and "
+            + "snapshots. Then the state of the former release can be upgraded.",
+        rules: "C10")
 }

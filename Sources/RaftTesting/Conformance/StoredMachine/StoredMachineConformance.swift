@@ -23,6 +23,7 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
     let command: @Sendable (inout SeededRandom) -> Machine.Command
     let queries: [Machine.Query]
     let state: @Sendable (Machine.Reader) throws -> any Equatable & Sendable
+    private var former: FormerStoredRelease?
 
     /// Creates the suite for a stored state machine.
     ///
@@ -47,8 +48,21 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
         self.state = { try state($0) }
     }
 
+    /// Returns the same suite that also runs a former release of the state machine beside this one, as a rolling
+    /// upgrade does (rule C10).
+    ///
+    /// Keep the source of the state machine of your last release in your tests, under another name.
+    /// - Parameter former: Makes a state machine of the former release, with the same names of files in the directory.
+    public func upgrading<Former: StoredStateMachine>(
+        from former: @escaping @Sendable (_ directory: String) throws -> Former
+    ) -> Self {
+        var suite = self
+        suite.former = FormerStoredRelease(version: Former.version, make: { try former($0) })
+        return suite
+    }
+
     /// All properties, in the order in which they are checked.
-    package var properties: [ConformanceProperty] { Self.checks.map(\.property) }
+    package var properties: [ConformanceProperty] { checks.map(\.property) }
 
     /// Checks every property, and goes on after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
@@ -56,7 +70,7 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
         await ConformanceReport(
             of: "stored state machine", seed: options.seed, properties, basics: [.equalRuns, .reopening], only: names
         ) { property in
-            if let check = Self.checks.first(where: { $0.property == property }) { try await run(check) }
+            if let check = checks.first(where: { $0.property == property }) { try await run(check) }
         }
     }
 
@@ -85,9 +99,8 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
         property: ConformanceProperty, run: @Sendable (StoredMachineTrial<Machine>) throws -> Void
     )
 
-    private static var checks: [Check] {
-        let timers: [Check] = [(.timersMoveOn, { try $0.timersMoveOn() })]
-        let checks: [Check] = [
+    private var checks: [Check] {
+        var checks: [Check] = [
             (.transactions, { try $0.transactions() }),
             (.commandCodec, { try $0.commandCodec() }),
             (.decoding, { try $0.decoding(using: $0.random) }),
@@ -109,7 +122,9 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
             (.stateOnFullDisk, { try $0.faults(isDiskFull: true) }),
             (.stateOnFailingDisk, { try $0.faults(isDiskFull: false) }),
         ]
-        return Machine.usesTime ? checks + timers : checks
+        if Machine.usesTime { checks.append((.timersMoveOn, { try $0.timersMoveOn() })) }
+        if let former { checks.append((.rollingUpgrade, { try $0.rollingUpgrade(from: former) })) }
+        return checks
     }
 }
 

@@ -4,9 +4,11 @@ import RaftMembership
 /// An error that a call of the state machine under test has thrown.
 struct FailedMachineCall: Error, CustomStringConvertible {
     let name: String
+    /// The release whose call it was, if a check runs two.
+    var release: String?
     let cause: any Error
 
-    var description: String { "`\(name)` threw: \(cause)" }
+    var description: String { "`\(name)` threw\(release.map { " in \($0)" } ?? ""): \(cause)" }
 }
 
 /// An open state machine under test, which is called as a node calls it. It is closed with this object.
