@@ -18,7 +18,13 @@
                 ("INSERT INTO item (name) VALUES ('a')", "UNIQUE constraint failed: item.name"),
                 ("INSERT OR FAIL INTO item (name) VALUES ('y'), ('a')", "UNIQUE constraint failed: item.name"),
                 ("INSERT INTO part VALUES (77)", "FOREIGN KEY constraint failed"),
-                ("SELECT * FROM missing", "no such table: missing"),
+                ("SELECT 1" + String(repeating: " UNION SELECT 1", count: 600), "too many terms in compound SELECT"),
+                ("CREATE TABLE item (a)", "table item already exists"),
+                ("SELECT abs(-1 << 63)", "integer overflow"),
+                (
+                    "CREATE VIRTUAL TABLE w USING fts5(a); SELECT * FROM w WHERE w MATCH 'typed:text'",
+                    "no such column: typed"
+                ),
                 ("SELECT randomblob(1 << 40)", "string or blob too big"),
                 ("SELECT datetime('now')", "a statement uses the current time, but the command has no date"),
             ])
@@ -27,6 +33,24 @@
             #expect(throws: CommandRefused(reason)) { try one.apply("INSERT INTO item (name) VALUES ('x'); \(sql)") }
             #expect(try one.commit("INSERT INTO item (name) VALUES ('b') RETURNING id") == ["2"])
             #expect(try names() == ["a", "b"])
+        }
+
+        @Test(
+            "A statement that does not fit the schema is no outcome (C7)",
+            arguments: [
+                ("SELECT * FROM missing", "no such table: missing"),
+                ("INSERT INTO item (color) VALUES (1)", "table item has no column named color"),
+                (#"DELETE FROM item WHERE "color" = 1"#, "no such column: color"),
+                ("SELECT missing(1)", "no such function: missing"),
+                ("SELECT * FROM item INDEXED BY colors", "no such index: colors"),
+                ("INSERT INTO item VALUES (1, 2, 3, 4)", "has 3 columns but 4 values were supplied"),
+                ("INSERT INTO item (name) VALUES (1) ON CONFLICT (value) DO NOTHING", "does not match any PRIMARY KEY"),
+                ("SELEKT 1", "syntax error"),
+            ])
+        func errorOfProgram(sql: String, reason: String) throws {
+            let error = try #require(#expect(throws: (any Error).self) { try one.apply("SELECT 1; \(sql); SELECT 2") })
+            #expect(!(error is CommandRefused))
+            #expect("\(error)".contains("the schema of version 1: ") && "\(error)".contains(reason))
         }
 
         @Test("A command sees no counters and no deferral of the command before it")
@@ -115,14 +139,15 @@
 
         @Test("Each migration runs once and in order, also without a command and after a rollback (C10)")
         func migrations() throws {
-            try one.commit("INSERT INTO item (name) VALUES ('a')")
+            try one.commit("INSERT INTO item (name) VALUES ('a'); PRAGMA user_version = 77")
             #expect(try one.store.withReader { try $0.columns(in: "item").count } == 3)
             one.version = 3
             try one.apply("SELECT color FROM item")
             one.store.rollback()
             one.store.advance(to: EntryPosition(index: 9, version: 3))
             try one.store.commit([])
-            #expect(try one.store.answer("SELECT count(color) FROM item; PRAGMA user_version") == ["1", "3"])
+            #expect(try one.store.answer("SELECT count(color) FROM item; PRAGMA user_version") == ["1", "77"])
+            #expect(try one.store.withReader { try $0.migratedVersion() } == 3)
             #expect(try one.store.withReader { try $0.columns(in: "item").count } == 4)
         }
 
@@ -137,12 +162,16 @@
 
         /// Creates a table in a command, and says what GRDB knows about it.
         private struct Probe: SQLiteMachine {
-            enum Command: Codable { case create, createAndRefuse, readDate, expectNoTable }
+            enum Command: Codable { case create, createAndRefuse, readDate, expectNoTable, readTable }
 
             static func migrate(_ db: Database, to version: Int) {}
 
             func apply(_ command: Command, in db: Database, at entry: EntryPosition) throws {
                 if command == .readDate { _ = try db.transactionDate }
+                if command == .readTable {
+                    _ = try db.primaryKey("t")
+                    return
+                }
                 guard command != .expectNoTable else {
                     #expect(throws: DatabaseError.self) { try db.columns(in: "t") }
                     return
@@ -166,6 +195,8 @@
             store.rollback()
             store.advance(to: EntryPosition(index: 1))
             try store.apply(.expectNoTable)
+            let error = #expect(throws: (any Error).self) { try store.apply(.readTable) }
+            #expect(!(error is CommandRefused))
         }
     }
 #endif

@@ -32,15 +32,28 @@
 
         /// Changes the schema from `version - 1` to `version`, when the cluster raises its version (rule C10).
         ///
-        /// It is called once for each version from 1 on, in order. `PRAGMA user_version` records the last one.
-        /// - Throws: any error; the state machine halts then, on every node.
+        /// It is called once for each version from 1 on, in order. A node that starts first tries the new
+        /// migrations on its schema with empty tables. If one fails there, the cluster does not raise its version.
+        /// - Throws: any error. If only the real rows cause it, the state machine halts, on every node.
         static func migrate(_ db: Database, to version: Int) throws
+
+        /// Returns whether foreign keys are on during a migration. Default: false, as in GRDB's `DatabaseMigrator`.
+        ///
+        /// While they are off, a table can be rebuilt without losing the rows of its children, and no `ON DELETE`
+        /// action runs. The migration stays even if it leaves violations; `raftctl status` names them.
+        static func checksForeignKeys(inMigrationTo version: Int) -> Bool
 
         /// Applies the next committed command, all or nothing, and returns its output.
         /// - Throws: `CommandRefused` to refuse the command; its changes are undone. A `DatabaseError` that every node
         ///   gets, such as a violated constraint, does the same. If the disk is full, the command is applied again
-        ///   later. At any other error the state machine halts.
+        ///   later. At any other error the state machine halts, also at a statement that does not fit the schema.
         func apply(_ command: Command, in db: Database, at entry: EntryPosition) throws -> Output
+
+        /// Returns whether foreign keys are on during a command. Default: true.
+        ///
+        /// A command that runs without them is refused if it leaves a new violation. All child tables are read twice
+        /// for that check, while other commands wait.
+        static func checksForeignKeys(in command: Command) -> Bool
 
         /// Returns the answer to a query. Runs on a read-only connection, beside commands and other queries.
         func answer(_ query: Query, in db: Database) throws -> Answer
@@ -79,6 +92,8 @@
     extension SQLiteMachine {
         public func nextTimer(in db: Database) throws -> CommandTimer<Command>? { nil }
         public static func date(of command: Command) -> Date? { nil }
+        public static func checksForeignKeys(inMigrationTo version: Int) -> Bool { false }
+        public static func checksForeignKeys(in command: Command) -> Bool { true }
         public func beginNewCluster(in db: Database, at date: Date) throws {}
         public static func prepare(_ db: Database) throws {}
         public static var name: String { String(describing: Self.self) }

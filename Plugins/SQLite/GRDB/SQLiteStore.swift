@@ -5,6 +5,7 @@
     import RaftCoding
     public import RaftCore
     @_spi(SQLiteStore) import RaftSQL
+    import Synchronization
 
     /// The stored state machine that runs a ``SQLiteMachine`` on a database file.
     ///
@@ -16,8 +17,8 @@
     ///
     /// Only the node calls its methods.
     ///
-    /// `@unchecked Sendable`: reads use only constants. All other calls come one at a time, as `StoredStateMachine`
-    /// says.
+    /// `@unchecked Sendable`: reads and `problems` use only constants. All other calls come one at a time, as
+    /// `StoredStateMachine` says.
     public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, @unchecked Sendable {
         public typealias Command = Machine.Command
         public typealias Output = Machine.Output
@@ -35,6 +36,11 @@
         private var migratedVersion: Int?
         /// The error of `beginNewCluster`, which the next commit throws.
         private var failure: (any Error)?
+        /// Whether a migration has run without foreign keys since the last commit.
+        private var mayHaveViolations = false
+        private let foreignKeys: ForeignKeyWatch
+        /// The reason why `usableVersion` is not the latest one.
+        private let blockedUpgrade = Mutex<StateMachineProblem?>(nil)
 
         /// Creates a store. The node opens or creates the database when it starts.
         /// - Parameters:
@@ -52,6 +58,7 @@
         private init(_ machine: Machine, in database: ReplicatedDatabase<GRDBConnection>) {
             self.machine = machine
             self.database = database
+            foreignKeys = ForeignKeyWatch(database)
         }
 
         public static var name: String { Machine.name }
@@ -60,6 +67,9 @@
         public static var usesTime: Bool { Machine.usesTime }
         public static func version(of command: Command) -> Int { Machine.version(of: command) }
         public var metrics: [StateMachineMetric] { database.metrics }
+        public var problems: [StateMachineProblem] {
+            [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
+        }
 
         // MARK: Commands
 
@@ -69,12 +79,23 @@
             guard let entry else { throw StorageError(.misuse, "call advance(to:) before apply(_:)") }
             try migrate(to: entry.version)
             do {
-                return try database.runCommand(at: entry.index, wallClock: Machine.date(of: command)?.sinceEpoch) {
-                    try $0.use { try machine.apply(command, in: $0, at: entry) }
-                }
+                return try database.runCommand(
+                    at: entry.index, wallClock: Machine.date(of: command)?.sinceEpoch,
+                    checksForeignKeys: Machine.checksForeignKeys(in: command)
+                ) { try $0.use { try apply(command, in: $0, at: entry) } }
             } catch {
                 migratedVersion = nil
                 throw error
+            }
+        }
+
+        private func apply(_ command: Command, in db: Database, at entry: EntryPosition) throws -> Output {
+            do {
+                return try machine.apply(command, in: db, at: entry)
+            } catch let error as DatabaseError where db.isErrorOfProgram(error) {
+                throw StepFailed(
+                    description: "a statement of this program does not work with the schema of version "
+                        + "\(entry.version): \(error.message ?? "")")
             }
         }
 
@@ -96,6 +117,8 @@
             let timer = try readTimer()
             try database.commit(changes)
             nextTimer = timer
+            if mayHaveViolations { foreignKeys.suspect() }
+            mayHaveViolations = false
         }
 
         public func rollback() {
@@ -125,23 +148,68 @@
         /// Runs the migrations that the database lacks. They wait for the next command or commit, which can throw.
         private func migrate(to version: Int) throws {
             while case let next = try presentVersion() + 1, next <= version {
+                let checksForeignKeys = Machine.checksForeignKeys(inMigrationTo: next)
                 do {
-                    try database.runSetup(step: next) { connection in
+                    try database.runSetup(step: next, checksForeignKeys: checksForeignKeys) { connection in
                         try connection.use { db in
                             try Machine.migrate(db, to: next)
-                            try db.execute(sql: "PRAGMA user_version = \(next)")
+                            try db.setMigratedVersion(next)
                         }
                     }
                 } catch let error where !(error is StorageError) {
                     throw StepFailed(description: "the migration to version \(next) failed: \(error)")
                 }
                 migratedVersion = next
+                if !checksForeignKeys { mayHaveViolations = true }
             }
+        }
+
+        /// Tries the migrations that the database lacks, and returns the version of the last one that works.
+        ///
+        /// They run as they will later, but in a temporary database that has the schema and no rows.
+        public func usableVersion() -> Int {
+            var usable = 1
+            do {
+                let present = try presentVersion()
+                usable = max(1, present)
+                guard usable < Machine.version else { return Machine.version }
+                let copy = makeTemporary()
+                defer { copy.close() }
+                _ = try copy.open()
+                try copy.createSchema(of: self)
+                for version in present + 1...Machine.version {
+                    copy.advance(to: EntryPosition(index: .zero, version: version))
+                    try copy.commit([])
+                    usable = version
+                }
+            } catch {
+                let problem = StateMachineProblem(
+                    "the cluster cannot use version \(usable + 1), because its trial on an empty copy of the schema "
+                        + "ended with an error: \(error)",
+                    advice: error is StorageError
+                        ? "remove the cause, and restart the node"
+                        : "install a release in which the migration works, also on empty tables, or the former release")
+                blockedUpgrade.withLock { $0 = problem }
+            }
+            return usable
+        }
+
+        private func createSchema(of original: SQLiteStore) throws {
+            let version = try original.presentVersion()
+            guard version > 0 else { return }
+            let statements = try original.database.inspect { try $0.use { try $0.statementsOfSchema() } }
+            try database.runSetup(step: 0) { connection in
+                try connection.use { db in
+                    for statement in statements { try db.execute(sql: statement) }
+                    try db.setMigratedVersion(version)
+                }
+            }
+            migratedVersion = version
         }
 
         private func presentVersion() throws -> Int {
             if let migratedVersion { return migratedVersion }
-            let version = try database.inspect { try $0.use { try Int.fetchOne($0, sql: "PRAGMA user_version") } } ?? 0
+            let version = try database.inspect { try $0.use { try $0.migratedVersion() } }
             migratedVersion = version
             return version
         }
@@ -157,6 +225,7 @@
             let records = try database.open()
             (entry, migratedVersion) = (nil, nil)
             loadTimer()
+            foreignKeys.suspect()
             return records
         }
 
@@ -164,6 +233,7 @@
             (entry, migratedVersion) = (nil, nil)
             try database.install(source, records: records)
             loadTimer()
+            foreignKeys.suspect()
         }
 
         public func sync() throws { try database.sync() }
@@ -188,7 +258,7 @@
         }
     }
 
-    /// The error for user code outside a command. It halts the state machine, and is never a refusal.
+    /// The error for user code that cannot work. It halts the state machine, and is never a refusal.
     private struct StepFailed: Error, CustomStringConvertible {
         let description: String
     }
