@@ -50,7 +50,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
 	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
-	check-page test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
+	check-page check-migration test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
 # uses it too, through etcd's API.
@@ -160,7 +160,7 @@ raft-check: switches
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page
+	check-packaging check-page check-migration
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, and work.
 check-static: static
@@ -201,6 +201,13 @@ check-servers: deps
 	@$(SWIFT) test $(QUICK) --package-path Examples/Servers
 	@scripts/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
 	@scripts/check-jobs.py Examples/Servers/.build/debug/Jobs
+
+# Upgrades three real processes under load to a release with a migration, after two faulty releases. Continues in the
+# folder of `make test-plugins`.
+check-migration: deps
+	@for program in MigratingService raftctl; do \
+		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
+	@scripts/check-migration.py .build-test/debug
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
 test-system:

@@ -149,6 +149,7 @@ let development: [Target] = [
     // Tests. They also import what their dependencies import.
     module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
     example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
+    example("MigratingService", ["RaftSQLite", "RaftService"], in: "Tests/MigratingService"),
     example(
         "HTTPService",
         ["RaftCore", "RaftService", "RaftMetricsExport", nioCore, nioPosix, nioHTTP1, lifecycle, logging],
