@@ -10,6 +10,7 @@
 /// | calls | thread |
 /// |---|---|
 /// | `withReader(_:)`, `answer(_:)`, `stream(_:after:)` | up to 16 threads that may block, beside all other calls |
+/// | ``problems`` | any thread, beside all other calls |
 /// | the methods of a ``SnapshotView`` | threads that may block, beside all other calls |
 /// | all others | one call at a time, on threads that may block |
 ///
@@ -54,6 +55,19 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     /// Closes the files. Readers and views may still be in use: they may finish or throw. Later ones throw.
     func close()
 
+    /// Returns the highest version to which the state can be changed. Default: ``StateMachine/version``.
+    ///
+    /// A node calls it once, after ``open()``, and reports the result to the other members. The cluster raises its
+    /// version no further (rule C10). So try new migrations here, without changing the state, and name one that fails
+    /// in ``problems``.
+    func usableVersion() -> Int
+
+    /// The problems that an operator should know of, although the state machine works. Default: none.
+    ///
+    /// `raftctl status` shows the first four as warnings. They are read about once a second, also after ``close()``,
+    /// and that must not block. They are not replicated, so no result of a command may depend on them.
+    var problems: [StateMachineProblem] { get }
+
     // MARK: Room on the disk
 
     /// Returns whether a command is accepted while the cluster is short of room (rule D15). Default: false.
@@ -74,6 +88,8 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 }
 
 extension StoredStateMachine {
+    public func usableVersion() -> Int { Self.version }
+    public var problems: [StateMachineProblem] { [] }
     public static func freesRoom(_ command: Command) -> Bool { false }
     public func measureDisk() -> DiskSpace? { nil }
     public func releaseSpace() {}
@@ -81,6 +97,19 @@ extension StoredStateMachine {
     /// Returns whether an encoded command frees room. The driver's queue decodes it, so it must be small.
     func freesRoom(encoded command: [UInt8]) -> Bool {
         command.count <= 64 << 10 && (try? command.withUnsafeBytes(Self.decodeCommand)).map(Self.freesRoom) == true
+    }
+}
+
+/// A problem that a ``StoredStateMachine`` shows to operators.
+public struct StateMachineProblem: Hashable, Sendable {
+    /// The description of what is wrong, in one line.
+    public var message: String
+    /// The step that helps, in one line.
+    public var advice: String
+
+    public init(_ message: String, advice: String) {
+        self.message = message
+        self.advice = advice
     }
 }
 
