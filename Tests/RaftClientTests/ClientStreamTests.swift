@@ -135,6 +135,38 @@ struct ClientStreamTests {
         await client.close()
     }
 
+    @Test("A query that may crash a node is not repeated when that dies or hangs", arguments: [false, true])
+    func queryThatMayCrash(hangs: Bool) async throws {
+        let node = try await FakeNode.start(mayCrash: true) { _, _ in hangs ? .silence : .hangUp }
+        var options = RaftClientOptions()
+        options.attemptTimeout = .milliseconds(1)
+        options.timeout = hangs ? .milliseconds(500) : .seconds(30)
+        let client = RaftClient(endpoints: [node.address], options: options)
+        let error = await #expect(throws: RaftError.self) { try await client.query([0]) }
+        #expect(node.requests.count <= 1)
+        #expect(hangs || error?.message.contains("is not repeated") == true)
+        await client.close()
+    }
+
+    @Test("A stream that may crash a node ends when that dies, but goes on after a goodbye")
+    func streamThatMayCrash() async throws {
+        let opened = Mutex(0)
+        let node = try await FakeNode.start(mayCrash: true) { request, _ in
+            switch request.kind {
+            case .openStream:
+                opened.withLock { $0 += 1 }
+                return Self.part(nil, next: 1)
+            case .nextStreamPart: return opened.withLock { $0 } == 1 ? .goodbye : .hangUp
+            default: return .silence
+            }
+        }
+        let client = client(node.address)
+        let error = await #expect(throws: RaftError.self) { try await client.stream([0]).first { _ in true } }
+        #expect(error?.message.contains("is not repeated") == true)
+        #expect(opened.withLock { $0 } == 2)
+        await client.close()
+    }
+
     @Test("A stream has each line once while the servers of two members end, and brings the refusals of its queries")
     func realNodes() async throws {
         let network = MemoryNetwork()

@@ -175,6 +175,8 @@ final class ClientOperation {
         guard self.generation == generation, case .sent = phase, let call else { return }
         phase = .sent(connection, route, call: call)
         guard request.isRepeatable, attemptTimeout < timeout else { return }
+        // A node is also silent while it crashes, or before it reaches the step at which it does.
+        if connection.server.mayCrashAtQueries, request.isQuery { return }
         attemptTimer = schedule(in: attemptTimeout) { [weak self] in
             guard let self, self.generation == generation, case .sent = phase else { return }
             self.generation += 1
@@ -202,6 +204,7 @@ final class ClientOperation {
             if route.isRelayed { relayError = error } else if error.leader == nil { relayError = nil }
         }
         if request.isQuery, error.code == .connectionLost, error.outcome == .unknown {
+            if server.mayCrashAtQueries { return finish(.failure(.lostQuery(error))) }
             lostAnswers += 1
             // The query may have crashed both nodes, and must not crash all of them in turn.
             guard lostAnswers < 2 else {
@@ -339,5 +342,15 @@ final class ClientOperation {
 
     private func schedule(in duration: Duration, _ task: @escaping () -> Void) -> Scheduled<Void> {
         router.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(duration), task)
+    }
+}
+
+extension RaftError {
+    /// Returns the error for a query that is not repeated, because it may have crashed its node.
+    static func lostQuery(_ cause: RaftError) -> RaftError {
+        RaftError(
+            .connectionLost,
+            "\(cause.message); the query is not repeated, because it may have crashed the node: see the node's log "
+                + "before you send it again", outcome: .rejected)
     }
 }

@@ -23,6 +23,7 @@ public struct RaftClientOptions: Hashable, Sendable {
     /// Whether a call is tried again after all endpoints have failed.
     public var retries = true
     /// The time after which a query without an answer is sent to another endpoint. It doubles with each such attempt.
+    /// A state machine with a `library`, such as SQLite, gets each query only once.
     ///
     /// A node that serves streams is checked at this interval. After three checks that fail, they go to another node.
     public var attemptTimeout: Duration = .seconds(1)

@@ -11,6 +11,9 @@ package struct ServerHello: Hashable, Sendable {
     package var node: NodeID
     /// The identity of the cluster, or nil until it is formed.
     package var cluster: ClusterID?
+    /// Whether a query runs in a library, such as SQLite, whose bug may end the process. A client must not send such a
+    /// query to a second node while the first one may have run it.
+    package var mayCrashAtQueries = false
 
     package init(maximumFrameLength: Int, clusterName: String, machine: String, node: NodeID, cluster: ClusterID?) {
         self.maximumFrameLength = maximumFrameLength
@@ -35,6 +38,7 @@ package struct ServerHello: Hashable, Sendable {
         writer.write(node.rawValue)
         writer.write(cluster?.high ?? 0)
         writer.write(cluster?.low ?? 0)
+        if mayCrashAtQueries { writer.write(UInt8(1)) }
         return writer.bytes
     }
 
@@ -46,9 +50,12 @@ package struct ServerHello: Hashable, Sendable {
         let machine = try reader.readString()
         let node = NodeID(try reader.read())
         let cluster = ClusterID(high: try reader.read(), low: try reader.read())
+        let mayCrashAtQueries = try reader.remaining > 0 && reader.readBool()
         try reader.finish()
-        return ServerHello(
+        var hello = ServerHello(
             maximumFrameLength: maximum, clusterName: name, machine: machine, node: node,
             cluster: cluster.high == 0 && cluster.low == 0 ? nil : cluster)
+        hello.mayCrashAtQueries = mayCrashAtQueries
+        return hello
     }
 }

@@ -130,6 +130,9 @@ final class ClientStream {
             if part.answer != nil { link.answered() }
             accept(part)
         case .failure(let error) where error.code == .refused || error.code == .tooLarge: leave(for: .ended(error))
+        case .failure(let error)
+        where error.code == .connectionLost && error.outcome == .unknown && link.connection.server.mayCrashAtQueries:
+            leave(for: .ended(.lostQuery(error)))
         case .failure(let error):
             // Whether a node whose connection was lost is still there shows at the next attempt.
             if error.code != .connectionLost, error.code != .overloaded { link.avoid() }

@@ -243,11 +243,11 @@ final class ClientConnection: ChannelDuplexHandler, FrameConnection {
         guard case .answering = phase else { return }
         phase = .open
         hub.greeted(self)
-        ClientFrameEncoder.append(
-            ServerHello(
-                maximumFrameLength: hub.limits.maximumFrameBytes, clusterName: status.clusterName,
-                machine: hub.service.machineName, node: status.member.id, cluster: status.cluster),
-            to: &outbound)
+        var hello = ServerHello(
+            maximumFrameLength: hub.limits.maximumFrameBytes, clusterName: status.clusterName,
+            machine: hub.service.machineName, node: status.member.id, cluster: status.cluster)
+        hello.mayCrashAtQueries = status.library != nil
+        ClientFrameEncoder.append(hello, to: &outbound)
         markDirty()
     }
 

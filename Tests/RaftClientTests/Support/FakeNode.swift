@@ -42,10 +42,11 @@ final class FakeNode: Sendable {
     ///   - machine: The name of its state machine.
     ///   - identity: The identity of its cluster in each hello. The last one is repeated.
     ///   - relayed: The answer on connections that allow the node to relay; nil for that of `behaviour`.
+    ///   - mayCrash: Whether its hello says that a query may crash it.
     ///   - behaviour: Gets each request and the number of earlier ones.
     static func start(
         at address: RaftAddress? = nil, machine: String = "keyvalue", cluster: String = "demo",
-        identity: [ClusterID?] = [Samples.cluster], relayed: Action? = nil,
+        identity: [ClusterID?] = [Samples.cluster], relayed: Action? = nil, mayCrash: Bool = false,
         _ behaviour: @escaping @Sendable (ClientRequest, Int) -> Action
     ) async throws -> FakeNode {
         let address = if let address { address } else { try freeAddress() }
@@ -58,9 +59,10 @@ final class FakeNode: Sendable {
             initializer: { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let position = min(log.connections.withLock { $0 }, identity.count - 1)
-                    let hello = ServerHello(
+                    var hello = ServerHello(
                         maximumFrameLength: 1 << 22, clusterName: cluster, machine: machine, node: 1,
                         cluster: identity[position])
+                    hello.mayCrashAtQueries = mayCrash
                     try channel.pipeline.syncOperations.addHandler(
                         FakeNodeHandler(log: log, hello: hello, relayed: relayed, behaviour: behaviour))
                 }
