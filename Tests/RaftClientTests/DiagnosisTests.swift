@@ -165,6 +165,35 @@ struct DiagnosisTests {
         #expect(restarts(cluster.killing(3)) == 0)
     }
 
+    @Test("The steps that refuse an entry are printed only if every member has failed at its command (C11)")
+    func refusingSteps() throws {
+        func steps(_ cluster: SampleCluster) -> [String] { Diagnosis(cluster.view()).problems.flatMap(\.steps) }
+        let three = try SampleCluster(machine: "sql")
+        let all = Diagnosis(three.failing(1, 2, 3).view())
+        #expect(all.problems.map(\.node) == [nil] && all.level == .unavailable)
+        let text = all.text(isVerbose: false)
+        #expect(text.contains("    1. Stop all of the nodes 1, 2, 3") && text.contains("refuseEntries: [7]"))
+        #expect(!steps(try SampleCluster(witnesses: [3], machine: "sql").failing(1, 2)).isEmpty)
+
+        #expect(steps(three.failing(1, 2)).isEmpty)
+        #expect(steps(three.failing(1, 2, 3).killing(3)).isEmpty)
+        #expect(steps(three.failing(1, 2, 3).with(3) { $0 = nil }).isEmpty)
+        #expect(steps(three.failing(1, 2).failing(3, at: 8)).isEmpty)
+        #expect(steps(three.failing(1, 2).failing(3, cause: .other)).isEmpty)
+        #expect(steps(try SampleCluster(learners: [4], machine: "sql").failing(1, 2, 3)).isEmpty)
+        #expect(steps(try SampleCluster(machine: "Notes").failing(1, 2, 3)).isEmpty)
+    }
+
+    @Test("A halted member is told to move its database away only if another one has applied the entry (C11)")
+    func movingAway() throws {
+        func isAdvised(_ cluster: SampleCluster) -> Bool {
+            Diagnosis(cluster.view()).problems.contains { $0.advice.contains("move that away") }
+        }
+        let two = try SampleCluster().failing(2, 3)
+        #expect(!isAdvised(two) && !isAdvised(two.failing(1)))
+        #expect(isAdvised(two.with(1) { $0?.status.appliedIndex = 7 }))
+    }
+
     @Test("A learner that once lost its data may be meant to stay a learner")
     func learner() throws {
         let problem = try #require(Diagnosis(try SampleCluster(learners: [4], returned: [4]).view()).problems.first)

@@ -24,6 +24,8 @@ extension Diagnosis {
         package fileprivate(set) var advice: String
         /// One line for a shell. It never contains text from a node, because people paste it.
         package fileprivate(set) var command: String
+        /// The steps of a remedy that is more than one command. They contain no text from a node either.
+        package var steps: [String] = []
     }
 
     /// Returns the problems of one member.
@@ -79,16 +81,13 @@ extension Diagnosis {
         }
         let status = report.status
         let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact"
-        if let halt = status.halt {
+        if let halt = status.halt, commonHalt == nil {
+            let (advice, needsRestart) = remedy(for: halt)
             add(
                 .halted, .critical,
                 saying: "the state machine of node \(id) has halted before entry \(halt.index): \(halt.reason)",
-                advice: halt.isTemporary
-                    ? "remove the cause; the state machine then resumes by itself"
-                    : "give the node more memory if it lacked that, or else install a program that can apply the "
-                        + "entry; then restart the node, and keep its data",
-                run: halt.isTemporary ? log : "systemctl restart raftd@\(id)")
-            if !halt.isTemporary, row.votes { found.append(delayingRestart(found.removeLast())) }
+                advice: advice, run: needsRestart ? "systemctl restart raftd@\(id)" : log)
+            if needsRestart, row.votes { found.append(delayingRestart(found.removeLast())) }
         }
         if status.isDiskFull {
             add(
@@ -143,9 +142,9 @@ extension Diagnosis {
         return found
     }
 
-    /// The problems that concern no single member, and do not stop writes.
+    /// The problems that concern no single member.
     var problemsOfCluster: [Problem] {
-        var found: [Problem] = []
+        var found = commonHalt.map { [problem(ofCommon: $0)] } ?? []
         let status = authority.status
         if membership.isJoint || !status.isMembershipCommitted {
             let old = membership.outgoingVoters.map { " from \(Self.list($0))" } ?? ""

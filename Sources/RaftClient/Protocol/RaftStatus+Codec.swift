@@ -48,6 +48,7 @@ extension RaftStatus {
         if let halt {
             writer.write(halt.index.rawValue)
             writer.writeString(halt.reason)
+            writer.write(halt.cause.rawValue)
         }
         if let library { writer.writeString(library) }
         return writer.bytes
@@ -91,7 +92,11 @@ extension RaftStatus {
         guard flags < 16 || flags & ~11 == 20 else { throw .outOfBounds(reader.offset - 1) }
         isDiskFull = flags & 2 != 0
         if flags & 1 != 0 { failure = try reader.readString() }
-        if flags & 4 != 0 { halt = Halt(index: LogIndex(try reader.readBounded()), reason: try reader.readString()) }
+        if flags & 4 != 0 {
+            halt = Halt(index: LogIndex(try reader.readBounded()), reason: try reader.readString())
+            guard let cause = Halt.Cause(rawValue: try reader.read()) else { throw .outOfBounds(reader.offset - 1) }
+            halt?.cause = cause
+        }
         halt?.isTemporary = flags & 16 != 0
         if flags & 8 != 0 { library = try reader.readString() }
     }

@@ -139,8 +139,18 @@ extension RaftStatus {
         public var reason: String
         /// Whether the state machine tries again by itself, because its disk is full or its database is locked.
         public var isTemporary: Bool
+        package var cause: Cause
 
-        package init(index: LogIndex, reason: String, isTemporary: Bool = false) {
+        /// The kind of a halt, from which the advice for operators follows.
+        package enum Cause: UInt8, Sendable {
+            /// The disk, a snapshot, a commit, or a version of the state machine.
+            case other
+            /// The state machine has failed at the command of the entry, or the process has crashed there.
+            case command
+        }
+
+        package init(index: LogIndex, reason: String, isTemporary: Bool = false, cause: Cause = .other) {
+            self.cause = cause
             self.isTemporary = isTemporary
             self.index = index
             self.reason = reason

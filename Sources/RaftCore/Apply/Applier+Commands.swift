@@ -6,6 +6,7 @@ struct FailedCommand: Error {
     let reason: String
     /// The call that waits for the command.
     let proposal: Proposal?
+    var cause = RaftStatus.Halt.Cause.other
 }
 
 // Applies committed entries one by one, and completes the proposals that wait for them.
@@ -61,7 +62,7 @@ extension MachineApplier {
     /// Records the work that the state machine begins.
     /// - Throws: `FailedCommand` if too many processes have ended there (rule C12).
     private func begin(_ work: MachineWork) throws {
-        guard work != barrier else { throw FailedCommand(reason: work.reasonToHalt, proposal: nil) }
+        guard work != barrier else { throw FailedCommand(reason: work.reasonToHalt, proposal: nil, cause: .command) }
         crashes.begin(work)
     }
 
@@ -129,7 +130,7 @@ extension MachineApplier {
         if store != nil, error is TransactionLost { throw error }
         if store != nil, error.isTemporary { throw PostponedBatch(cause: error) }
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
-        throw FailedCommand(reason: reason, proposal: proposal)
+        throw FailedCommand(reason: reason, proposal: proposal, cause: error is UndecodableCommand ? .other : .command)
     }
 
     /// Completes a proposal with the output of its command.

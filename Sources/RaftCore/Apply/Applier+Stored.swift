@@ -58,7 +58,7 @@ extension MachineApplier {
             if last >= batch.firstIndex, last < batch.lastIndex {
                 try applyAndCommit(batch.prefix(through: last), &waiters, to: store, isRepeat: true)
             }
-            throw FailedCommand(reason: failed.reason, proposal: nil)
+            throw FailedCommand(reason: failed.reason, proposal: nil, cause: failed.cause)
         }
         (state.failures, state.postponed) = (0, nil)
         if wantsDigest { beginDigest(at: state.replicated.last) }

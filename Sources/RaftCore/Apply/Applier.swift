@@ -469,17 +469,20 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
         }
         report(.input(.applied(through: state.applied)))
-        halt(before: state.applied.next, failed.reason)
+        halt(before: state.applied.next, failed.reason, cause: failed.cause)
         if let proposal = failed.proposal {
             let message = "\(failed.reason), at entry \(state.applied.next): other nodes may apply the command"
             tally.fail(proposal, RaftError(.unknown, message))
         }
     }
 
-    func halt(before index: LogIndex, _ reason: String, isTemporary: Bool = false) {
+    func halt(
+        before index: LogIndex, _ reason: String, isTemporary: Bool = false, cause: RaftStatus.Halt.Cause = .other
+    ) {
         (state.condition, state.postponed) = (.halted, nil)
         if !isTemporary { state.restoreRequest = nil }
-        report(.input(.machineHalted(RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary))))
+        let halt = RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary, cause: cause)
+        report(.input(.machineHalted(halt)))
         // Readers of outputs then read the state again, and learn of the halt from the error.
         outputs.publishGap()
     }

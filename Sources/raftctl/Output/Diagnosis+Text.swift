@@ -9,8 +9,10 @@ extension Diagnosis {
     func text(isVerbose: Bool) -> String {
         func lines(_ lines: [String]) -> String { lines.map { EscapedText.line($0) + "\n" }.joined() }
         var parts = [lines([headline])]
-        parts += problems.map {
-            lines(["\($0.severity.rawValue): \($0.message)", "  \($0.advice):", "    \($0.command)"])
+        parts += problems.map { problem in
+            let steps = problem.steps.enumerated().map { "    \($0.offset + 1). \($0.element)" }
+            let head = ["\(problem.severity.rawValue): \(problem.message)", "  \(problem.advice):"]
+            return lines(head + (steps.isEmpty ? ["    \(problem.command)"] : steps))
         }
         if !members.isEmpty {
             let version = membership.machineVersion

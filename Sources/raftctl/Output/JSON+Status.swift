@@ -8,10 +8,12 @@ extension JSON {
         let own = diagnosis.view.own.status
         var json = status(own)
         let problems = diagnosis.problems.map { problem -> JSON in
-            [
+            var json: JSON = [
                 "kind": problem.kind.rawValue, "severity": problem.severity.rawValue, "node": problem.node?.rawValue,
                 "message": problem.message, "advice": problem.advice, "command": problem.command,
             ]
+            if !problem.steps.isEmpty { json.add("steps", problem.steps) }
+            return json
         }
         let members = diagnosis.members.map { row -> JSON in
             [

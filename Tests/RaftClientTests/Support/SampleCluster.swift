@@ -9,13 +9,14 @@ struct SampleCluster: Sendable {
     /// - Parameter returned: Members in their second incarnation.
     init(
         voters: [NodeID] = [1, 2, 3], old: [NodeID]? = nil, learners: [NodeID] = [], witnesses: [NodeID] = [],
-        returned: [NodeID] = []
+        returned: [NodeID] = [], machine: String = ""
     ) throws {
         let records = Set(voters + (old ?? []) + learners).map { id in
             let member = Member(id: id, incarnation: Incarnation((returned.contains(id) ? 2 : 1) << 32))
             return Membership.Record(member: member, addresses: ["unix:\(id)"], isWitness: witnesses.contains(id))
         }
-        let membership = try Membership(members: records, voters: voters, outgoingVoters: old)
+        var membership = try Membership(members: records, voters: voters, outgoingVoters: old)
+        membership.versions.name = machine
         for member in records.map(\.member) {
             let role: RaftRole = member.id == 1 ? .leader : .follower
             var status = RaftStatus(member: member, clusterName: "demo", role: role, term: 3)
@@ -57,6 +58,17 @@ struct SampleCluster: Sendable {
             report?.state = .halted
             report?.status.halt = RaftStatus.Halt(index: 7, reason: "a bug")
         }
+    }
+
+    /// Returns the cluster in which these nodes have halted before an entry, and no node has applied it.
+    func failing(_ ids: NodeID..., at index: LogIndex = 7, cause: RaftStatus.Halt.Cause = .command) -> Self {
+        var copy = self
+        for id in copy.reports.keys { copy.reports[id]?.status.appliedIndex = 6 }
+        for id in ids {
+            copy.reports[id]?.state = .halted
+            copy.reports[id]?.status.halt = RaftStatus.Halt(index: index, reason: "a bug", cause: cause)
+        }
+        return copy
     }
 
     func full(_ id: NodeID) -> Self {

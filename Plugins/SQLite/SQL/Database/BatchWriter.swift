@@ -168,12 +168,12 @@
             Value, any Error
         > {
             if case .failure(let failure as SQLiteFailure) = result, !failure.isRefusal {
-                return .failure(failure.storageError(at: path))
+                return .failure(failure.storageError(at: path, isOfCommand: true))
             }
             // A command that catches all errors must not turn a full disk into its outcome.
             if ![SQLITE_OK, SQLITE_ROW, SQLITE_DONE].contains(sqlite3_errcode(connection.handle)) {
                 let last = SQLiteFailure(lastOf: connection.handle)
-                if last.isLocal { return .failure(last.storageError(at: path)) }
+                if last.isLocal { return .failure(last.storageError(at: path, isOfCommand: true)) }
             }
             switch result {
             case .failure(let error) where !(error is SQLiteFailure || error is CommandRefused): return result

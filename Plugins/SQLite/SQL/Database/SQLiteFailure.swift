@@ -44,12 +44,15 @@
         var lacksFile: Bool { code & 0xff == SQLITE_CANTOPEN && systemCode == ENOENT }
 
         /// Returns the error for the node.
-        func storageError(at path: String) -> StorageError {
+        /// - Parameter isOfCommand: Whether a command has failed. A bug of SQLite then makes every member find damage.
+        func storageError(at path: String, isOfCommand: Bool = false) -> StorageError {
             let cause = systemCode == 0 ? "" : " (\(String(cString: strerror(systemCode))))"
             let (kind, advice): (StorageError.Code, String) =
                 switch code & 0xff {
                 case _ where isDiskFull: (.full, "; free some space")
                 case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; end other programs that use it")
+                case SQLITE_CORRUPT where isOfCommand:
+                    (.damaged, "; keep it until raftctl status shows whether other members fail too")
                 case SQLITE_CORRUPT, SQLITE_NOTADB:
                     (.damaged, "; move it away, and the node gets a copy from the leader")
                 default: (.io, "")

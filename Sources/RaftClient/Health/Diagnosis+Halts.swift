@@ -1,0 +1,57 @@
+import RaftCore
+import RaftMembership
+
+// The advice for halted state machines (rule C11). One member cannot tell whether it or the command is the cause, and
+// the remedy for the one destroys the cluster in the other case. Only the reports of all members show it.
+extension Diagnosis {
+    /// The halt of every member that has a state, if all have answered and have failed at the same command.
+    var commonHalt: RaftStatus.Halt? {
+        guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
+        let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
+        guard let first = halts.first ?? nil else { return nil }
+        return halts.allSatisfy { $0?.cause == .command && $0?.index == first.index } ? first : nil
+    }
+
+    /// Returns the problem of a command that has halted every member.
+    func problem(ofCommon halt: RaftStatus.Halt) -> Problem {
+        let message = "the state machines of all members have halted before entry \(halt.index): \(halt.reason)"
+        let advice = "the command is the cause, so keep the data of every member. If they lack memory, give them more; "
+        guard membership.versions.name == "sql" else {
+            return Problem(
+                kind: .halted, severity: .critical, node: nil, message: message,
+                advice: advice + "otherwise install a program that applies or refuses it. Then restart each node",
+                command: "systemctl restart raftd@\(authority.status.node)")
+        }
+        let nodes = Self.list(members.filter { !$0.record.isWitness }.map(\.id))
+        return Problem(
+            kind: .halted, severity: .critical, node: nil, message: message,
+            advice: advice + "otherwise refuse the entry, with all the steps that raftctl status prints",
+            command: "raftctl status",
+            steps: [
+                "Stop all of the nodes \(nodes) before you go on: systemctl stop raftd@ID",
+                "Check on each that this prints a number below \(halt.index): raftd inspect --config FILE --applied",
+                "If one has applied the entry, change nothing: start all nodes, and ask raftctl status again",
+                "Add the entry to this setting of each, and start none without it: "
+                    + "machine.sql.refuseEntries: [\(halt.index)]",
+                "Start them: systemctl start raftd@ID",
+                "Compare their states: raftctl verify",
+                "Take a backup, which needs no such setting: raftctl backup FILE",
+            ])
+    }
+
+    /// Returns the advice for the halt of one member, and whether it ends with a restart.
+    func remedy(for halt: RaftStatus.Halt) -> (advice: String, needsRestart: Bool) {
+        if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
+        let advice =
+            "give the node more memory if it lacked that, or else install a program that can apply the entry; then "
+            + "restart the node, and keep its data"
+        guard halt.cause == .command else { return (advice, true) }
+        guard view.reports.contains(where: { $0.status.appliedIndex >= halt.index && $0.status.role != .witness })
+        else {
+            return (
+                "no member has applied the entry: start those that are missing, and ask again. Else " + advice, true
+            )
+        }
+        return (advice + ". Only if its database is damaged, move that away first: the node then gets a copy", true)
+    }
+}
