@@ -17,7 +17,8 @@ struct Raftctl: AsyncParsableCommand {
             DeleteCommand.self, CompareAndSetCommand.self, ListCommand.self, WatchCommand.self,
             TransactionCommand.self, LeaseCommand.self, LockCommand.self, StoreCommand.self, ProposeCommand.self,
             QueryCommand.self, RunSQLCommand.self,
-            MemberCommand.self, TransferLeaderCommand.self, RaiseVersionCommand.self, SnapshotCommand.self,
+            MemberCommand.self, TransferLeaderCommand.self, RaiseVersionCommand.self, SwitchLibraryCommand.self,
+            SnapshotCommand.self,
             CompactCommand.self, BackupCommand.self, RestoreCommand.self, VerifyCommand.self, TraceCommand.self,
         ])
 

@@ -12,9 +12,6 @@ extension RaftModule {
     static var sql: RaftModule {
         let settings = [
             SettingKey(
-                "acceptVersion", .text, default: "none",
-                summary: "A version of SQLite with which this node applies commands, although it is not accepted yet"),
-            SettingKey(
                 "queryTimeout", .duration(in: .milliseconds(1) ... .seconds(3600)), default: "30s",
                 summary: "The time after which a query is ended"),
             SettingKey(
@@ -31,7 +28,6 @@ extension RaftModule {
                         "node.data", "is not given, but the state machine sql keeps its database there: set it")
                 }
                 var options = SQLMachine.Options()
-                options.acceptedVersion = try context.text("acceptVersion")
                 options.queryTimeout = try context.duration("queryTimeout")
                 options.maximumMemory = try context.bytes("maximumMemory")
                 options.refusedEntries = Set(

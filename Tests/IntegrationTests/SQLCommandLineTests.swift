@@ -33,7 +33,10 @@
                 #expect(try await cluster.wait(for: 1).lastIndex == last, "a query adds nothing to the log")
 
                 let version = String(cString: sqlite3_libversion())
-                #expect(try await sql("--accept-version", "3.99.0").output == "accepted\n\(version)\n3.99.0\n")
+                #expect(try await cluster.raftctl(["switch-library", "SQLite 3.99.0"]).code == 0)
+                let refused = try await sql("DELETE FROM t")
+                #expect(refused.code == 4 && refused.error.contains("switching to SQLite 3.99.0"))
+                #expect(try await cluster.raftctl(["switch-library", "--cancel"]).code == 0)
                 #expect(try await cluster.raftctl(["status"]).output.contains("SQLite \(version): node 1\n"))
 
                 let export = cluster.path("export.db")

@@ -194,6 +194,29 @@ struct DiagnosisTests {
         #expect(isAdvised(two.with(1) { $0?.status.appliedIndex = 7 }))
     }
 
+    @Test("A switch of the library is an outage, and a halted member is told what it needs (C17)")
+    func libraries() throws {
+        let old = try SampleCluster(machine: "sql").with(1, 2, 3) {
+            $0?.status.library = "SQLite 1"
+            $0?.status.libraryInUse = "SQLite 1"
+        }
+        let switching = Diagnosis(old.with(1, 2, 3) { $0?.status.nextLibrary = "SQLite 2" }.view())
+        #expect(switching.level == .unavailable)
+        #expect(switching.problems.map(\.command) == ["raftctl switch-library --cancel"])
+
+        let upgraded = old.failing(1, 2, 3, cause: .library).with(1, 2, 3) { $0?.status.library = "SQLite 2" }
+        let advice = Diagnosis(upgraded.view()).problems.map(\.advice)
+        #expect(advice.count == 3 && advice.allSatisfy { $0.contains("a program that has SQLite 1") })
+
+        let behind = old.failing(3, cause: .library).with(1, 2) {
+            $0?.status.appliedIndex = 100
+            $0?.status.libraryInUse = "SQLite 2"
+        }
+        let waiting = Diagnosis(behind.with(3) { $0?.status.library = "SQLite 2" }.view())
+        #expect(waiting.problems.first?.advice.hasPrefix("wait") == true)
+        #expect(Diagnosis(behind.view()).problems.first?.advice.contains("a program that has SQLite 2") == true)
+    }
+
     @Test("A learner that once lost its data may be meant to stay a learner")
     func learner() throws {
         let problem = try #require(Diagnosis(try SampleCluster(learners: [4], returned: [4]).view()).problems.first)

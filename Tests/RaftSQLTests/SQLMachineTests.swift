@@ -204,10 +204,6 @@
                 { try $0.execute(small, "CREATE TABLE u (a)") },
                 { try $0.execute(small, "ALTER TABLE t RENAME a TO b", commits: false) },
                 { bench in _ = try refusal { try bench.execute("CREATE TABLE u (a)", small, "wrong") } },
-                { bench in
-                    try bench.execute(small)
-                    try bench.apply(.acceptVersion(AcceptedVersions.own))
-                },
             ]
             func passes(limit: Int32, after history: (Bench) throws -> Void) throws -> Bool {
                 let bench = try Bench(schema) { $0.limits.commandSteps = limit }
@@ -225,35 +221,6 @@
             }
         }
 
-        @Test("A member halts with a version of SQLite that is not accepted, until an operator accepts it")
-        func versions() throws {
-            let bench = try Bench("CREATE TABLE t (a)") { $0.ownVersion = "3.40.1" }
-            #expect(bench.machine.nextTimer?.command == .acceptFirstVersion("3.40.1"))
-            try bench.apply(.acceptFirstVersion("3.40.1"))
-            try bench.apply(.acceptFirstVersion("3.50.0"))
-            #expect(bench.machine.nextTimer == nil)
-            #expect(try refusal { try bench.apply(.acceptVersion("3.50'")) }.contains("not a valid version"))
-
-            bench.options.ownVersion = "3.50.0"
-            try bench.restart()
-            let halt = try #require(throws: (any Error).self) { try bench.execute("INSERT INTO t VALUES (1)") }
-            #expect(!(halt is CommandRefused) && "\(halt)".contains("machine.sql.acceptVersion: 3.50.0"))
-
-            // An acceptance that is rolled back does not count.
-            try bench.apply(.acceptVersion("3.50.0"), commits: false)
-            bench.machine.rollback()
-            #expect(throws: (any Error).self) { try bench.execute("INSERT INTO t VALUES (1)") }
-
-            bench.options.acceptedVersion = "3.50.0"
-            try bench.restart()
-            try bench.execute("INSERT INTO t VALUES (2)")
-            #expect(try bench.apply(.acceptVersion("3.50.0"))[0].rows == [["3.40.1"], ["3.50.0"]])
-            bench.options.acceptedVersion = nil
-            try bench.restart()
-            try bench.execute("INSERT INTO t VALUES (3)")
-            #expect(try bench.rows("SELECT a FROM t") == [[2], [3]])
-        }
-
         @Test("It passes the conformance suite of stored state machines (C5, C13, C14, S11)")
         func conformance() async throws {
             var options = StoredMachineConformanceOptions()
@@ -263,7 +230,6 @@
             let suite = StoredMachineConformance(
                 options: options, make: { SQLMachine(at: $0 + "/db") },
                 command: { random in
-                    guard !random.chance(100) else { return .acceptVersion(AcceptedVersions.own) }
                     let sql = random.pick([
                         "INSERT INTO t (a, c) VALUES (?, time()) RETURNING *",
                         "INSERT OR ROLLBACK INTO t (a) VALUES (?)",

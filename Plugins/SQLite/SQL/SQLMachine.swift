@@ -17,10 +17,6 @@
     public final class SQLMachine: StoredStateMachine, @unchecked Sendable {
         /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
         public struct Options: Sendable {
-            /// A version of SQLite with which this member applies commands, although the cluster has not accepted it.
-            ///
-            /// A member that has halted cannot reach the later entry that accepts its version. This lets it go on.
-            public var acceptedVersion: String?
             /// The time after which a query is refused.
             public var queryTimeout = Duration.seconds(30)
             /// The limit of SQLite's memory in bytes, for the whole process; nil for none. Queries get half of it.
@@ -35,7 +31,6 @@
 
             // For tests.
             var limits = SQLConnection.Limits()
-            var ownVersion = AcceptedVersions.own
 
             public init() {}
         }
@@ -52,8 +47,6 @@
         private let database: ReplicatedDatabase<SQLConnection>
         private let options: Options
         private var index = LogIndex.zero
-        /// The accepted versions as the open transaction sees them; nil if they could not be read.
-        private var versions: AcceptedVersions?
 
         /// Creates the state machine. The node opens or creates the database when it starts.
         /// - Parameters:
@@ -76,60 +69,29 @@
 
         /// The name that a cluster records: `sql`.
         public static var name: String { "sql" }
-        public static var library: String? { "SQLite \(AcceptedVersions.own)" }
-        /// Always true, for ``nextTimer``.
-        public static var usesTime: Bool { true }
+        public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
         public var metrics: [StateMachineMetric] { database.metrics }
 
         // MARK: Commands
 
         public func advance(to entry: EntryPosition) { index = entry.index }
 
-        /// The command that records the leader's version of SQLite in a new database. Members may have different ones,
-        /// so the first version must come through the log.
-        public var nextTimer: CommandTimer<SQLCommand>? {
-            versions?.all.isEmpty == true ? CommandTimer(at: .zero, .acceptFirstVersion(options.ownVersion)) : nil
-        }
-
         /// Applies a command, and returns a result for each statement.
         ///
         /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then.
         public func apply(_ command: SQLCommand) throws -> [SQLResult] {
-            let known = try versions ?? readVersions()
-            versions = known
             switch command {
             case .execute where options.refusedEntries.contains(index):
                 throw CommandRefused(SQLError(.notAllowed, "an operator has refused this entry of the log"))
             case .execute(let batch):
-                if options.acceptedVersion != options.ownVersion { try known.require(options.ownVersion) }
                 return try database.runCommand(at: index, wallClock: .milliseconds(batch.time)) {
                     try $0.execute(batch.statements)
                 }
-            case .acceptFirstVersion where !known.all.isEmpty: return []
-            case .acceptVersion(let version), .acceptFirstVersion(let version):
-                let accepted = try database.runCommand(at: index, wallClock: nil) { connection in
-                    var accepted = known
-                    connection.forgetSchema()
-                    do { try accepted.add(version, in: connection.raw) } catch let error as SQLError {
-                        throw CommandRefused(error)
-                    }
-                    return accepted
-                }
-                versions = accepted
-                return [SQLResult(columns: ["accepted"], rows: accepted.all.map { [.text($0)] })]
             }
         }
 
         public func commit(_ changes: [StateRecord]) throws { try database.commit(changes) }
-
-        public func rollback() {
-            database.rollback()
-            versions = try? readVersions()
-        }
-
-        private func readVersions() throws -> AcceptedVersions {
-            try database.inspect { try AcceptedVersions(in: $0.raw) }
-        }
+        public func rollback() { database.rollback() }
 
         // MARK: Queries
 
@@ -150,13 +112,10 @@
 
         public func open() throws -> [StateRecord] {
             if let bytes = options.maximumMemory { sqlite3_hard_heap_limit64(Int64(bytes)) }
-            let records = try database.open()
-            versions = try? readVersions()
-            return records
+            return try database.open()
         }
 
         public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
-            defer { versions = try? readVersions() }
             try database.install(source, records: records)
         }
 

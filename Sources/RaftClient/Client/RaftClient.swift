@@ -180,6 +180,18 @@ public final class RaftClient: Sendable {
         try await perform(.transferLeadership(to: target)) { $0.newLeader }
     }
 
+    /// Begins the switch to another library of the state machine, such as `SQLite 3.45.1` (rule C17).
+    ///
+    /// Commands are refused with `SwitchingLibrary` until a voter is restarted with that library.
+    public func switchLibrary(to library: String) async throws(RaftError) {
+        _ = try await perform(ClientRequest(.switchLibrary(library))) { $0.bytes }
+    }
+
+    /// Takes back a switch of the library that has not ended, so that commands are applied again.
+    public func cancelLibrarySwitch() async throws(RaftError) {
+        _ = try await perform(ClientRequest(.switchLibrary(nil))) { $0.bytes }
+    }
+
     /// Takes a snapshot of everything that the leader has applied. If the client does not follow the leader, the first
     /// endpoint takes the snapshot.
     /// - Parameter compacting: Whether to remove all entries before the snapshot from the log.

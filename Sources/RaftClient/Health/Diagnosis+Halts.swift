@@ -39,9 +39,33 @@ extension Diagnosis {
             ])
     }
 
+    /// The status of the member that has applied the most, and so knows best which library the cluster uses.
+    var latest: RaftStatus {
+        view.reports.map(\.status).filter { $0.libraryInUse != nil }.max { $0.appliedIndex < $1.appliedIndex }
+            ?? authority.status
+    }
+
+    /// The problem of a cluster that refuses commands, because it is switching its library (rule C17).
+    var librarySwitch: Problem? {
+        guard let next = latest.nextLibrary, let used = latest.libraryInUse else { return nil }
+        return Problem(
+            kind: .version, severity: .critical, node: nil,
+            message: "the cluster refuses commands while it switches from \(used) to \(next)",
+            advice: "restart one voter with a program that has exactly \(next), and then the other members; or take "
+                + "the switch back",
+            command: "raftctl switch-library --cancel")
+    }
+
     /// Returns the advice for the halt of one member, and whether it ends with a restart.
-    func remedy(for halt: RaftStatus.Halt) -> (advice: String, needsRestart: Bool) {
+    func remedy(for halt: RaftStatus.Halt, of status: RaftStatus) -> (advice: String, needsRestart: Bool) {
         if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
+        if halt.cause == .library, let needed = latest.nextLibrary ?? latest.libraryInUse {
+            guard status.library != needed else { return ("wait: it gets a copy from a leader that works", false) }
+            let advice =
+                "restart the node with a program that has \(needed), and keep its data. The cluster changes its "
+                + "library only with raftctl switch-library"
+            return (advice, true)
+        }
         let advice =
             "give the node more memory if it lacked that, or else install a program that can apply the entry; then "
             + "restart the node, and keep its data"

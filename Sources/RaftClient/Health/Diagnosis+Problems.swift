@@ -82,7 +82,7 @@ extension Diagnosis {
         let status = report.status
         let compact = "raftctl --endpoint ADDRESS_OF_NODE_\(id) --no-follow compact"
         if let halt = status.halt, commonHalt == nil {
-            let (advice, needsRestart) = remedy(for: halt)
+            let (advice, needsRestart) = remedy(for: halt, of: status)
             add(
                 .halted, .critical,
                 saying: "the state machine of node \(id) has halted before entry \(halt.index): \(halt.reason)",

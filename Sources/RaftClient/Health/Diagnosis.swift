@@ -163,6 +163,7 @@ package struct Diagnosis: Sendable {
         let status = view.leader?.status
         if status?.halt != nil { return ("the state machine of its leader, node \(leader), has halted", nil) }
         if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
+        if let problem = librarySwitch { return ("it is switching its library, and answers only reads", problem) }
         return spareVoters(\.stores) < 0 ? ("too few voters can store entries", nil) : nil
     }
 }

@@ -151,6 +151,13 @@ package struct ClientFrameDecoder {
             request = .proposeInSession([UInt8](try reader.readRaw(reader.remaining)), call)
         case ClientProtocol.Kind.closeSession: request = .closeSession(try SessionCodec.session(&reader))
         case ClientProtocol.Kind.verify: request = .verify
+        case ClientProtocol.Kind.switchLibrary:
+            var library: String?
+            if try reader.readBool() {
+                library = String(validating: try reader.readRaw(reader.remaining), as: UTF8.self)
+                guard library != nil else { throw WireError.notUTF8(reader.offset) }
+            }
+            request = .switchLibrary(library)
         case ClientProtocol.Kind.digest: request = .digest(try DigestRequest(from: &reader))
         case ClientProtocol.Kind.traceLevel:
             let level: UInt8 = try reader.read()

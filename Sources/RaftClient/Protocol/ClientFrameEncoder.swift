@@ -48,6 +48,8 @@ package enum ClientFrameEncoder {
             case .streamProgress: (ClientProtocol.Kind.streamProgress, [])
             case .closeStream: (ClientProtocol.Kind.closeStream, [])
             case .verify: (ClientProtocol.Kind.verify, [])
+            case .switchLibrary(let library):
+                (ClientProtocol.Kind.switchLibrary, library.map { [UInt8(1)] + Array($0.utf8) } ?? [0])
             case .digest(let request): (ClientProtocol.Kind.digest, request.encode())
             case .unsupported(let kind): (kind, [])
             }
@@ -68,7 +70,7 @@ package enum ClientFrameEncoder {
             case .recording(let first): writer.write(first)
             case .translate(_, let translation): writer.write(translation.rawValue)
             case .propose, .status, .members, .bootstrap, .change, .backupChunk, .openSession, .closeSession,
-                .traceLevel, .verify, .digest, .cluster, .unsupported:
+                .traceLevel, .verify, .digest, .cluster, .switchLibrary, .unsupported:
                 break
             }
         }

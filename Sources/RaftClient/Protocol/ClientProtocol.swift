@@ -50,6 +50,7 @@ package enum ClientProtocol {
         package static let cluster: UInt8 = 0x25
         package static let verify: UInt8 = 0x28
         package static let digest: UInt8 = 0x29
+        package static let switchLibrary: UInt8 = 0x2A
         package static let openSession: UInt8 = 0x30
         package static let proposeInSession: UInt8 = 0x31
         package static let closeSession: UInt8 = 0x32

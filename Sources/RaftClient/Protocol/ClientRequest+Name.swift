@@ -29,6 +29,7 @@ extension ClientRequest {
         case .streamProgress: "streamProgress"
         case .closeStream: "closeStream"
         case .verify: "verify"
+        case .switchLibrary: "switch library"
         case .digest: "digest"
         case .unsupported: "unsupported"
         }

@@ -34,6 +34,8 @@ package struct ClientRequest: Hashable, Sendable {
         /// Has every member compute a digest of its state.
         case verify
         case digest(DigestRequest)
+        /// Begins the switch to a library, or cancels it if that is nil. The response is an empty output.
+        case switchLibrary(String?)
         /// A request of a kind that this release does not know. Only nodes receive it.
         case unsupported(UInt8)
     }
@@ -177,6 +179,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openSession, .proposeInSession, .closeSession: true
         // A snapshot of a large state takes long, and another request would only take another one.
         case .propose, .bootstrap, .change, .transfer, .snapshot, .backup, .unsupported: false
+        case .switchLibrary: false
         // Only this node has the snapshot. If the node is slow, waiting helps, and asking another one does not.
         case .backupChunk: false
         }
@@ -190,7 +193,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .verify, .digest, .cluster: false
         // Only the caller uses a session.
         case .openSession, .closeSession: false
-        case .proposeInSession: true
+        case .proposeInSession, .switchLibrary: true
         case .propose, .bootstrap, .change, .transfer, .snapshot, .backup, .backupChunk, .unsupported: true
         }
     }
@@ -206,7 +209,7 @@ package struct ClientRequest: Hashable, Sendable {
     /// Whether to send the request to the leader if possible.
     var wantsLeader: Bool {
         switch kind {
-        case .propose, .change, .transfer, .snapshot, .backupChunk, .verify: true
+        case .propose, .change, .transfer, .snapshot, .backupChunk, .verify, .switchLibrary: true
         case .openSession, .proposeInSession, .closeSession: true
         case .query(_, let consistency), .backup(let consistency): consistency.wantsLeader
         case .status, .members, .metrics, .bootstrap, .traceLevel, .recording, .translate, .unsupported: false
@@ -224,6 +227,7 @@ package struct ClientRequest: Hashable, Sendable {
         case .openSession, .closeSession, .logTime, .nextStreamPart, .streamProgress, .closeStream: return head + 16
         case .status, .members, .metrics, .transfer, .snapshot, .backup, .recording, .unsupported: return head
         case .traceLevel(_, let module): return head + 8 + module.utf8.count
+        case .switchLibrary(let library): return head + 8 + (library?.utf8.count ?? 0)
         case .backupChunk, .verify, .digest, .cluster: return head + 40
         case .change(let changes, _): return head + 256 * changes.count
         case .bootstrap(let founders):

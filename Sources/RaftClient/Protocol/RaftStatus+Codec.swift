@@ -50,7 +50,7 @@ extension RaftStatus {
             writer.writeString(halt.reason)
             writer.write(halt.cause.rawValue)
         }
-        if let library { writer.writeString(library) }
+        if let library { for name in [library, libraryInUse, nextLibrary] { writer.writeString(name ?? "") } }
         return writer.bytes
     }
 
@@ -98,7 +98,11 @@ extension RaftStatus {
             halt?.cause = cause
         }
         halt?.isTemporary = flags & 16 != 0
-        if flags & 8 != 0 { library = try reader.readString() }
+        guard flags & 8 != 0 else { return }
+        library = try reader.readString()
+        let (used, next) = (try reader.readString(), try reader.readString())
+        libraryInUse = used.isEmpty ? nil : used
+        nextLibrary = next.isEmpty ? nil : next
     }
 }
 

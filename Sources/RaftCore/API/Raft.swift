@@ -45,6 +45,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
             versions: release.versions, seed: environment.random())
         engine.times.log.stampsAll = release.usesTime
         engine.snapshots.isStored = opened.store != nil
+        if let store = opened.store {
+            engine.libraries = Libraries(own: release.library, use: store.committed.sessions.library)
+        }
         host = NodeHost(
             startup, engine, storage: opened.storage, storageQueue: storageQueue, transport: transport,
             environment: environment)

@@ -57,6 +57,10 @@ public struct RaftStatus: Hashable, Sendable {
     public var availableVersion: Int?
     /// The ``StateMachine/library`` of this node, such as `SQLite 3.40.1`.
     public var library: String?
+    /// The library with which the cluster applies entries, as far as this node has applied them (rule C17).
+    public var libraryInUse: String?
+    /// The library to which the cluster is switching; nil if it is not. Commands are refused meanwhile.
+    public var nextLibrary: String?
 
     // MARK: Load
 
@@ -82,7 +86,8 @@ public struct RaftStatus: Hashable, Sendable {
     /// The entry before which the state machine has halted, and the reason; nil while the state machine works (rule
     /// C11).
     ///
-    /// A halted state machine applies no commands and answers no reads. The node votes and stores entries as before.
+    /// A halted state machine applies no commands. It answers no reads, except stale ones if only its library is
+    /// the wrong one (rule C17). The node votes and stores entries as before.
     public var halt: Halt?
     /// The reason why the node stopped itself; nil while it runs.
     public var failure: String?
@@ -147,6 +152,8 @@ extension RaftStatus {
             case other
             /// The state machine has failed at the command of the entry, or the process has crashed there.
             case command
+            /// The entry needs another library than that of this node (rule C17).
+            case library
         }
 
         package init(index: LogIndex, reason: String, isTemporary: Bool = false, cause: Cause = .other) {

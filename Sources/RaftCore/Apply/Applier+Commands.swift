@@ -119,7 +119,7 @@ extension MachineApplier {
     /// Handles an error of the state machine. A refused command is an outcome, the same on every node. At any other
     /// error the state machine halts (rule C7).
     @inline(never)
-    private func endWithoutOutput(
+    func endWithoutOutput(
         _ error: any Error, at index: LogIndex, _ proposal: Proposal?, of call: CommandInSession?
     ) throws {
         if let refusal = error as? CommandRefused {

@@ -26,10 +26,11 @@ extension MachineApplier {
         advance(to: index)
         guard let call = extensions.call else {
             let order = batch.sessionOrder(at: position)
+            if case .library(let change) = order { return try changeLibrary(change, at: index, proposal) }
             expired += carryOut(order, at: index, proposal)
             state.applied = index
             guard case .digest = order else { return }
-            if store != nil { throw EndOfBatch() }
+            if store != nil { throw EndOfBatch.digest }
             beginDigest(at: batch.id(at: position))
             return
         }
@@ -66,7 +67,7 @@ extension MachineApplier {
         }
     }
 
-    private func sessionsChanged(_ expired: Int, at index: LogIndex) {
+    func sessionsChanged(_ expired: Int, at index: LogIndex) {
         gauge.show(state.sessions)
         guard expired > 0 else { return }
         tracer.info(
@@ -95,8 +96,8 @@ extension MachineApplier {
         case .digest:
             if let proposal = proposal as? TypedProposal<Void> { succeedAfterCommit(proposal, (), at: index) }
             return 0
-        case nil:
-            // Not reachable: the log accepts only entries that can be decoded.
+        case .library, nil:
+            // Not reachable: the caller changes the library, and the log accepts only entries that can be decoded.
             failAfterCommit(proposal, RaftError(.refused, "entry \(index) has an unknown session operation"))
             return 0
         }

@@ -7,10 +7,13 @@ struct PostponedBatch: Error {
     let cause: any Error
 }
 
-/// Ends a batch after an entry that asks for a digest, because a view can only be made of a commit (rule C16).
-///
-/// It is thrown, so that no other entry pays for a check.
-struct EndOfBatch: Error {}
+/// The reason why a batch ends after an entry. It is thrown, so that no other entry pays for a check.
+enum EndOfBatch: Error {
+    /// The entry asks for a digest, and a view can only be made of a commit (rule C16).
+    case digest
+    /// The entry decides how the next ones are applied (rule C17).
+    case libraryChanged
+}
 
 // Applies entries to a state machine that keeps its state on disk: each batch in one transaction (rules C5, C13).
 extension MachineApplier {
@@ -19,7 +22,8 @@ extension MachineApplier {
         state.replicated = store.committed
         state.isUnconfirmed = store.isUnconfirmed
         gauge.show(state.sessions)
-        if let obstacle = release.obstacle(to: state.version) { halt(before: state.applied.next, obstacle) }
+        if let obstacle = release.obstacle(to: state.version) { return halt(before: state.applied.next, obstacle) }
+        if let obstacle = libraryObstacle { halt(before: state.applied.next, obstacle, cause: .library) }
     }
 
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
@@ -33,9 +37,17 @@ extension MachineApplier {
         guard !batch.isEmpty, batch.lastIndex > state.applied else { return }
         var batch = batch.slice(from: max(batch.firstIndex, state.applied.next))
         let before = waiters
-        var wantsDigest = false
+        var end: EndOfBatch?
         do {
-            do { try applyEntries(batch, &waiters, mayEndEarly: !isRepeat) } catch is EndOfBatch { wantsDigest = true }
+            do {
+                if let use = state.sessions.library, let next = use.next {
+                    try applyDuringSwitch(batch, &waiters, from: use.used, to: next)
+                } else {
+                    try applyEntries(batch, &waiters, mayEndEarly: !isRepeat)
+                }
+            } catch let reason as EndOfBatch {
+                end = reason
+            }
             batch = batch.prefix(through: state.applied)
             guard !state.isWitness else { return }
             state.replicated.last.term = batch.term(at: batch.count - 1)
@@ -61,9 +73,12 @@ extension MachineApplier {
             throw FailedCommand(reason: failed.reason, proposal: nil, cause: failed.cause)
         }
         (state.failures, state.postponed) = (0, nil)
-        if wantsDigest { beginDigest(at: state.replicated.last) }
+        if end == .digest { beginDigest(at: state.replicated.last) }
         streams.stateReplaced()
-        sendAnswers()
+        defer { sendAnswers() }
+        guard end == .libraryChanged else { return }
+        try finishLibraryChange(in: store)
+        if let obstacle = libraryObstacle { throw FailedCommand(reason: obstacle, proposal: nil, cause: .library) }
     }
 
     private func commit(to store: StateStore) throws {

@@ -9,6 +9,8 @@ enum ApplyRequest: Sendable {
     case apply(through: LogIndex, entries: [EntryBatch], waiters: WaiterQueue)
     /// Read the current state of the state machine. The proof is checked again when the read runs (rule R4).
     case read(MachineRead, ReadProof)
+    /// Read the last commit of a state on disk, although the state machine has halted (rule C17).
+    case staleRead(MachineRead)
     /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
     /// Sync a state on disk, which must have this entry. The closure gets the reason for a failure, or nil.
@@ -95,6 +97,10 @@ struct ApplierState {
     /// The last entry that was ordered to be applied, and a snapshot that is not installed yet. They are tried again.
     var orderedThrough = LogIndex.zero
     var restoreRequest: ApplyRequest?
+    /// The library that must be the cluster's (rule C17); nil if any entry may be applied.
+    var ownLibrary: String?
+    /// The search for a way to go on; nil unless the state machine has halted for its library.
+    var librarySearch: LibrarySearch?
 
     /// The condition of the state machine.
     enum Condition {
@@ -206,6 +212,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         self.clock = clock
         self.tracer = tracer
         self.report = report
+        if store != nil { state.ownLibrary = release.library }
     }
 
     var queuedCount: Int { queue.count + heldCount.load(ordering: .relaxed) }
@@ -343,7 +350,13 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         }
         outputs.publishGap()
         endBatch()
+        showLibrary()
         report(.input(.applied(through: state.applied)))
+        if let obstacle = libraryObstacle { return halt(before: state.applied.next, obstacle, cause: .library) }
+        // After a copy from within the log, the entries that were ordered during the halt are still due (rule C17).
+        if state.ownLibrary != nil, state.orderedThrough > state.applied {
+            state.held.insert(.apply(through: state.orderedThrough, entries: [], waiters: WaiterQueue()), at: 0)
+        }
     }
 
     /// Shows the outputs of the applied entries, and the next timer.
@@ -354,12 +367,15 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     /// Not inlined, because its callers would look up the timer's type also for a state machine without one.
     @inline(never)
-    private func showTimer() { gauge.show(deadline: machine.nextTimer?.nanoseconds) }
+    private func showTimer() {
+        // Its command would be refused during a switch of the library.
+        gauge.show(deadline: state.sessions.library?.next == nil ? machine.nextTimer?.nanoseconds : nil)
+    }
 
     private func drop(_ order: ApplyRequest) {
         switch order {
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
-        case .read(let read, _): read.fail(refusal)
+        case .read(let read, _), .staleRead(let read): read.fail(refusal)
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .beat, .goOn, .finish: break
         }
     }
@@ -370,7 +386,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             state.orderedThrough = max(state.orderedThrough, through)
             guard state.condition == .working else {
                 fail(waiters, refusal)
-                return
+                return searchForOwnLibrary(in: storage, of: group)
             }
             apply(through: through, entries, waiters)
         case .read(let read, let proof):
@@ -393,6 +409,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             case .needsQuorum: report(.unproven(read))
             case .tooStale(let age): read.fail(.tooStale(age: age))
             }
+        case .staleRead(let read):
+            guard state.condition != .failed else { return read.fail(refusal) }
+            if state.isUnconfirmed { read.fail(Self.unconfirmedState) } else { readOnDisk(read, from: machine, .round) }
         case .view(let completion):
             completion(
                 state.condition != .working
@@ -418,6 +437,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             guard work != barrier else { return halt(before: work.index, work.reasonToHalt) }
             // The snapshot contains the entry before which the state machine has halted. Later requests wait for it.
             state.condition = .working
+            state.librarySearch = nil
             guard !snapshot.isWithoutBody else {
                 state.isWitness = true
                 state.applied = snapshot.last.index
@@ -485,6 +505,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         report(.input(.machineHalted(halt)))
         // Readers of outputs then read the state again, and learn of the halt from the error.
         outputs.publishGap()
+        state.librarySearch = cause == .library ? LibrarySearch(from: index, state.sessions.library) : nil
+        searchForOwnLibrary(in: storage, of: group)
     }
 
     func fail(_ waiters: WaiterQueue, _ error: RaftError) {

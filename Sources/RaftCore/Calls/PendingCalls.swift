@@ -165,7 +165,11 @@ final class PendingCalls {
         if let refusal, kind != .anyAge || !hasState {
             fail(read, refusal)
         } else if engine.halt != nil {
-            fail(read, errors.error(for: .halted, engine, at: now))
+            if kind == .anyAge, engine.answersStaleReadsWhileHalted, applyQueue.count < limit {
+                applyQueue.submit(.staleRead(read), &engine)
+            } else {
+                fail(read, errors.error(for: .halted, engine, at: now))
+            }
         } else if reads.count + applyQueue.count >= limit {
             fail(read, .tooManyCalls)
         } else if kind == .anyAge, !engine.isWitness {

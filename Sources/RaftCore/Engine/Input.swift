@@ -49,6 +49,10 @@ package enum Input: Sendable {
     case applied(through: LogIndex)
     /// The state machine has halted before an entry (rule C11).
     indirect case machineHalted(RaftStatus.Halt)
+    /// The state machine has reached a state with this use of libraries (rule C17).
+    indirect case libraryChanged(LibraryUse?)
+    /// The state machine has halted for its library, and could go on after this entry; nil if it no longer could.
+    indirect case copyNeeded(through: LogIndex?)
     /// Storage answered `Effect.readEntries`. The batch is empty if the entries could not be read.
     indirect case entriesRead(EntryBatch, for: NodeID, stream: UInt32)
     /// The result of the `Effect.takeSnapshot` with this number.

@@ -83,7 +83,7 @@ extension RaftEngine {
     /// Whether this leader refuses each command, however small it is.
     private var refusesAllCommands: Bool {
         halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
-            || applySubmitted - appliedIndex >= options.inboxCalls
+            || applySubmitted - appliedIndex >= options.inboxCalls || libraries.use?.next != nil
     }
 
     /// The stamp for a leader's entries and heartbeats; nil if the state machine does not use time.

@@ -63,6 +63,7 @@ package struct RaftEngine: Hashable, Sendable {
     package internal(set) var times: Times
     /// The effects of all steps since the caller last took them.
     package internal(set) var effects = Effects()
+    @Boxed var libraries = Libraries()
     private let placement = FixedPlacement()
 
     /// - Parameters:
@@ -125,6 +126,8 @@ package struct RaftEngine: Hashable, Sendable {
         // Applied entries change neither a deadline nor the lease, so `endStep` is not needed.
         case .applied(let index): return applied(through: index)
         case .machineHalted(let halt): machineHalted(halt)
+        case .libraryChanged(let use): libraries.use = use
+        case .copyNeeded(let index): libraries.copyThrough = index
         case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
         case .snapshotTaken(let order, let result): snapshotTaken(order, result)
         case .snapshotRead(let bytes, let offset, let peer, let stream):

@@ -116,7 +116,11 @@ public protocol StateMachine: Sendable {
     /// Returns the version that a command needs. Until the cluster uses it, the command is refused. Default: 1.
     static func version(of command: Command) -> Int
 
-    /// A library on which results depend, with its version, such as `SQLite 3.40.1`. The status shows it. Default: nil.
+    /// A library on which results depend, with its version, such as `SQLite 3.40.1`. Default: nil.
+    ///
+    /// The status shows it, and clients do not repeat a query that may have crashed in it. For a
+    /// ``StoredStateMachine`` the cluster records it, and a member with another one halts (rule C17): see
+    /// ``Raft/switchLibrary(to:)``.
     static var library: String? { get }
 
     // MARK: Applying

@@ -65,7 +65,7 @@ public struct TransactionLost: Error {
 
 /// A piece of the framework's own state, which a ``StoredStateMachine`` stores unchanged in its transactions (rule C5).
 ///
-/// The records hold the last applied entry, the cluster, the version in use, and the client sessions.
+/// The records hold the last applied entry, the cluster, the version and library in use, and the client sessions.
 public struct StateRecord: Hashable, Sendable {
     /// The primary key of the record.
     public var key: Int64

@@ -151,7 +151,9 @@ extension EngineEvent {
                     + "still votes and stores entries; "
                     + (halt.isTemporary
                         ? "it resumes when the write succeeds"
-                        : "to continue, restart it with more memory, or with a program that can apply the entry"),
+                        : halt.cause == .library
+                            ? "raftctl status says whether it needs another library, or gets a copy"
+                            : "to continue, restart it with more memory, or with a program that can apply the entry"),
                 fields: [.index(halt.index.rawValue), .reason(halt.reason)])
         case .machineResumed(let index):
             tracer.notice(

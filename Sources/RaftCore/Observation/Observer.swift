@@ -207,6 +207,8 @@ package final class Observer: @unchecked Sendable {
     func status(_ engine: RaftEngine, _ load: NodeLoad, at now: Instant) -> RaftStatus {
         var status = RaftStatus(engine, host, load: load, latencies: latencies.values, failure: failure, at: now)
         status.library = library
+        status.libraryInUse = engine.libraries.use?.used
+        status.nextLibrary = engine.libraries.use?.next
         return status
     }
 

@@ -6,6 +6,7 @@ package enum SessionRequest: Hashable, Sendable {
     case open(nonce: UInt64)
     case close(SessionID)
     case digest
+    indirect case library(LibraryChange)
 
     func draft(payload: [UInt8], at time: UInt64, _ limits: SessionLimits) -> EntryDraft {
         let command: SessionCommand
@@ -16,6 +17,7 @@ package enum SessionRequest: Hashable, Sendable {
         case .open(let nonce): command = .open(nonce: nonce, limits)
         case .close(let session): command = .close(session)
         case .digest: command = .digest
+        case .library(let change): command = .library(change)
         }
         return EntryDraft(.session, extensions: EntryExtensions(leaderTime: time).encode(), payload: command.encode())
     }

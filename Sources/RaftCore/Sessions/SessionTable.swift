@@ -31,6 +31,9 @@ package struct SessionTable: Sendable {
     private var lastRank: UInt64 = 0
     /// The client sessions that have changed since `takeChangedRecords`; nil if no state on disk needs to know.
     private var changed: [LogIndex]?
+    /// The library of the cluster. Session entries change it too, and it travels in the same records (rule C17).
+    var library: LibraryUse? { didSet { hasLibraryChanged = true } }
+    private var hasLibraryChanged = false
 
     package init() {}
 
@@ -39,7 +42,7 @@ package struct SessionTable: Sendable {
     package func isOpen(_ id: SessionID) -> Bool { sessions[id.index]?.nonce == id.nonce }
 
     /// Whether no session was ever opened.
-    private var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty }
+    private var isInitial: Bool { time == 0 && sessions.isEmpty && members.isEmpty && library == nil }
 
     // MARK: Changes, each by one entry of the log
 
@@ -157,6 +160,7 @@ package struct SessionTable: Sendable {
 // - number of sessions (4), then each session, the least recently used first: index (8), number (8), last use (8),
 //   and its `ResultWindow`
 // - the sessions of members, as `MemberSessions` writes them
+// - the `LibraryUse`, if there is one
 //
 // The record is empty until the first session of a client or a member begins.
 extension SessionTable {
@@ -176,6 +180,7 @@ extension SessionTable {
             index = session.newer
         }
         members.encode(to: &writer)
+        library?.encode(to: &writer)
         return writer.bytes
     }
 
@@ -214,6 +219,7 @@ extension SessionTable {
             link(index)
         }
         members = try MemberSessions(from: &reader)
+        if reader.remaining > 0 { library = try LibraryUse(from: &reader) }
         try reader.finish()
     }
 }
@@ -223,8 +229,10 @@ extension SessionTable {
 // - the head, which `StateStore` includes in its own record: the limits and the leaders' time, as in a snapshot
 // - for each session, with its index as the key: rank (8), number (8), last use (8), and its `ResultWindow`
 // - with key -1: the sessions of members
+// - with key -2: the `LibraryUse`, if there is one
 extension SessionTable {
     private static let membersKey: Int64 = -1
+    private static let libraryKey: Int64 = -2
 
     /// Begins to keep track of the changes for `takeChangedRecords`.
     mutating func recordChanges() { changed = [] }
@@ -234,7 +242,9 @@ extension SessionTable {
         writer.write(time)
     }
 
-    var allRecords: [StateRecord] { sessions.keys.sorted().map(record) + [membersRecord] }
+    var allRecords: [StateRecord] {
+        sessions.keys.sorted().map(record) + [membersRecord] + (library == nil ? [] : [libraryRecord])
+    }
 
     mutating func takeChangedRecords() -> [StateRecord] {
         var records: [StateRecord] = []
@@ -242,7 +252,9 @@ extension SessionTable {
             records.append(record(of: index))
         }
         if members.hasChanged { records.append(membersRecord) }
+        if hasLibraryChanged { records.append(libraryRecord) }
         (changed, members.hasChanged) = ([], false)
+        hasLibraryChanged = false
         return records
     }
 
@@ -263,6 +275,12 @@ extension SessionTable {
         return StateRecord(key: Self.membersKey, value: writer.bytes)
     }
 
+    private var libraryRecord: StateRecord {
+        var writer = ByteWriter(capacity: 64)
+        library?.encode(to: &writer)
+        return StateRecord(key: Self.libraryKey, value: writer.bytes)
+    }
+
     init(head: inout ByteReader, records: [StateRecord]) throws {
         self.init()
         limits = try SessionLimits(from: &head)
@@ -273,6 +291,8 @@ extension SessionTable {
                 var reader = ByteReader(bytes)
                 if record.key == Self.membersKey {
                     members = try MemberSessions(from: &reader)
+                } else if record.key == Self.libraryKey {
+                    library = try LibraryUse(from: &reader)
                 } else {
                     let rank = try reader.readBounded()
                     let session = Session(

@@ -13,7 +13,10 @@ struct WorkingCopy {
             machine: machine, applied: .zero, serialQueue: NoQueue(), isInline: false, storage: storage, group: .first,
             store: store, report: { [outcome] in outcome.take($0) })
         self.applier = applier
+        // Only this copy counts from now on, so any library may make it. The first leader records its own (rule C17).
+        applier.state.ownLibrary = nil
         beginNewCluster = { wallClock in
+            if applier.state.sessions.library != nil { applier.state.sessions.library = nil }
             applier.machine.beginNewCluster(at: wallClock)
             try store?.commit(&applier.state.replicated)
         }

@@ -13,7 +13,7 @@ package import RaftMembership
 /// - halted state machines: no state machine in a model halts;
 /// - leases, promises and reads on followers: they depend on clocks, and no model uses them;
 /// - formation: a model begins with a formed cluster;
-/// - versions: in a model all nodes run the same release;
+/// - versions and libraries: in a model all nodes run the same release;
 /// - the last reported protocol violation: it only prevents a repeated report;
 /// - doubts: in a model no node is told that it has lost data.
 ///

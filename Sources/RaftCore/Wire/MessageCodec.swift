@@ -112,6 +112,15 @@ package enum MessageCodec {
             writer.write(fitness.priority)
             writer.writeFlags(fitness.isStopping, fitness.hasSlowDisk, third: fitness.isDelayed)
             writer.write(fitness.writeMicroseconds)
+            switch message.request {
+            case .endSwitch(let index):
+                writer.write(UInt8(1))
+                writer.write(index.rawValue)
+            case .copy(let index):
+                writer.write(UInt8(2))
+                writer.write(index.rawValue)
+            case nil: break
+            }
         case .formationQuery(let message):
             begin(7)
             writer.write(message.nonce)
@@ -228,6 +237,14 @@ package enum MessageCodec {
             fitness.writeMicroseconds = try reader.read()
             return fitness
         }
+        func readRequest(_ reader: inout ByteReader) throws(WireError) -> LibraryRequest? {
+            guard reader.remaining > 0 else { return nil }
+            switch try reader.read(UInt8.self) {
+            case 1: return .endSwitch(try readIndex(&reader))
+            case 2: return .copy(through: try readIndex(&reader))
+            default: throw .outOfBounds(reader.offset - 1)
+            }
+        }
         switch kind {
         case 1:
             return .voteRequest(
@@ -294,7 +311,7 @@ package enum MessageCodec {
                 HeartbeatReply(
                     term: term, stream: stream, round: round, hasMatch: hasMatch, accepted: try readIndex(&reader),
                     matched: try readIndex(&reader), promise: try reader.readBounded(), lacksRoom: lacksRoom,
-                    isHalted: isHalted, fitness: try readFitness(&reader)))
+                    isHalted: isHalted, fitness: try readFitness(&reader), request: try readRequest(&reader)))
         case 7:
             return .formationQuery(FormationQuery(nonce: try reader.read()))
         case 8:

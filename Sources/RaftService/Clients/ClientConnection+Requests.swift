@@ -125,6 +125,8 @@ extension ClientConnection {
             ) {
                 call.answer($0) { call.unread($0) }
             }
+        case .switchLibrary(let library):
+            hub.service.switchLibrary(to: library, trace: call.trace) { call.answer($0) { .output([], $0) } }
         case .verify:
             hub.service.requestDigests(trace: call.trace) { call.answer($0) { .verifying($0.index, $0.membership) } }
         case .digest(let wanted):
@@ -163,7 +165,7 @@ extension ClientRequest.Kind {
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .closeSession: .write
         case .bootstrap, .change, .transfer, .snapshot, .backup, .backupChunk, .traceLevel, .recording: .operate
-        case .verify, .digest: .operate
+        case .verify, .digest, .switchLibrary: .operate
         }
     }
 }

@@ -74,6 +74,11 @@ package protocol ClientService: Sendable {
         compacting: Bool,
         completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void)
 
+    /// Begins the switch to a library, or cancels it if that is nil.
+    func switchLibrary(
+        to library: String?, trace: TraceContext?, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
+    )
+
     /// Has every member compute a digest of its state, at one entry.
     func requestDigests(
         trace: TraceContext?,

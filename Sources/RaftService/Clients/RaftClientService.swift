@@ -129,6 +129,12 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         raft.takeSnapshot(compacting: compacting, completion: completion)
     }
 
+    func switchLibrary(
+        to library: String?, trace: TraceContext?, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
+    ) {
+        raft.switchLibrary(to: library, trace: trace, completion: completion)
+    }
+
     func requestDigests(
         trace: TraceContext?,
         completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void

@@ -14,7 +14,7 @@ package final class ClientTally: Sendable {
         "propose", "query", "status", "members", "bootstrap", "change", "transfer", "snapshot", "backup",
         "backup_chunk", "session_open", "session_propose", "session_close", "metrics",
         "trace_level", "recording", "unsupported", "translate", "log_time", "stream_open", "stream_next",
-        "stream_progress", "stream_close", "verify", "digest", "cluster",
+        "stream_progress", "stream_close", "verify", "digest", "cluster", "switch_library",
     ]
     private static let outcomes = ["done", "rejected", "unknown", "refused"]
 
@@ -91,6 +91,7 @@ package final class ClientTally: Sendable {
         case .verify: 23
         case .digest: 24
         case .cluster: 25
+        case .switchLibrary: 26
         }
     }
 

@@ -42,16 +42,10 @@ struct RunSQLCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Write the database to a new file that sqlite3 can open.", valueName: "file"))
     var export: String?
 
-    @Option(
-        help: ArgumentHelp(
-            "Let members with this version of SQLite, such as 3.45.1, apply commands. Do this before an upgrade.",
-            valueName: "version"))
-    var acceptVersion: String?
-
     func validate() throws {
-        let tasks = [!words.isEmpty || file != nil, export != nil, acceptVersion != nil]
+        let tasks = [!words.isEmpty || file != nil, export != nil]
         guard tasks.count(where: { $0 }) == 1 else {
-            throw ValidationError("give either statements, --file, --export or --accept-version")
+            throw ValidationError("give either statements, --file or --export")
         }
     }
 }
@@ -66,13 +60,9 @@ struct RunSQLCommand: AsyncParsableCommand {
     extension RunSQLCommand {
         func run() async throws {
             if let export { return try await write(to: export) }
-            let statements = acceptVersion == nil ? [try statement()] : []
-            let client = try global.client(
-                isOperator: acceptVersion != nil, machine: SQLMachine.name, expectsSlowCalls: true)
-            if let acceptVersion {
-                let (results, index) = try await apply(.acceptVersion(acceptVersion), with: client)
-                try show(results, index: index)
-            } else if let results = try await query(statements, with: client) {
+            let statements = [try statement()]
+            let client = try global.client(isOperator: false, machine: SQLMachine.name, expectsSlowCalls: true)
+            if let results = try await query(statements, with: client) {
                 try show(results, index: nil)
             } else {
                 let (results, index) = try await apply(.execute(SQLBatch(statements)), with: client)

@@ -59,6 +59,8 @@ extension JSON {
             "halt": status.halt.map { ["index": $0.index.rawValue, "reason": $0.reason] as JSON },
             "failure": status.failure,
             "library": status.library,
+            "libraryInUse": status.libraryInUse,
+            "nextLibrary": status.nextLibrary,
             "members": members(status),
             "membership": membership(status),
             "unreachableMembers": status.unreachableMembers.map(\.rawValue),

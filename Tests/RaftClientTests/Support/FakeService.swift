@@ -186,6 +186,12 @@ final class FakeService: ClientService {
 
     var node: NodeID { 1 }
 
+    func switchLibrary(
+        to library: String?, trace: TraceContext?, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
+    ) {
+        completion(.success(7))
+    }
+
     func requestDigests(
         trace: TraceContext?,
         completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void

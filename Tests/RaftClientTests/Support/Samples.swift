@@ -111,6 +111,8 @@ enum Samples {
         ),
         ("close-session", .close(session)),
         ("verify", ClientRequest(.verify)),
+        ("switch-library", ClientRequest(.switchLibrary("SQLite 3.45.1"))),
+        ("switch-library-cancel", ClientRequest(.switchLibrary(nil))),
         ("digest-request", ClientRequest(.digest(DigestRequest(node: 3, index: 258, verdict: .differs)))),
         ("bootstrap", .bootstrap([2: ["unix:2"], 1: ["unix:1", "tcp:a:1"]])),
     ]

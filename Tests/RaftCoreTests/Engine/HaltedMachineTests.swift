@@ -152,6 +152,41 @@ struct HaltedMachineTests {
         #expect(outcomes == [.installed(9)] && follower.engine.snapshots.installing == nil)
     }
 
+    @Test("A copy for a state machine with another library keeps the acknowledged entries after it (C17)")
+    func copyWithinLog() throws {
+        var follower = try TestEngine()
+        follower.engine.libraries.own = "New"
+        follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2, 2, 2, 2], commit: 5))
+        follower.persist()
+        follower.step(.machineHalted(RaftStatus.Halt(index: 2, reason: "a test", cause: .library)))
+        #expect(follower.engine.libraryRequest == nil)
+        follower.step(.copyNeeded(through: 4))
+        #expect(follower.engine.libraryRequest == .copy(through: 4))
+        for last: LogIndex in [3, 4] {
+            let snapshot = Snapshot(
+                last: TestEngine.id(last, 2), cluster: TestEngine.cluster,
+                configuration: LoggedMembership(id: TestEngine.id(1, 1), membership: TestEngine.three), size: 4)
+            follower.receive(
+                .installSnapshot(InstallSnapshot(term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [])))
+            follower.step(.snapshotReceived(snapshot.id, written: 4, isWhole: true))
+            follower.persist()
+            #expect((follower.engine.snapshots.installing != nil) == (last == 4))
+        }
+        #expect(follower.engine.libraryRequest == nil)
+        follower.step(.applied(through: 4))
+        #expect(follower.engine.halt == nil && follower.engine.commitIndex == 5)
+        #expect(follower.engine.log.last.index == 6 && follower.stored(from: 5, through: 6).count == 2)
+    }
+
+    @Test("A reply to a heartbeat keeps its request on the wire (C17)", arguments: [true, false])
+    func requestOnWire(isCopy: Bool) throws {
+        var reply = HeartbeatReply(term: 2, stream: 1, round: 1, hasMatch: true, accepted: 5, matched: 5)
+        reply.request = isCopy ? .copy(through: 4) : .endSwitch(3)
+        let envelope = Envelope(
+            group: .first, from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeatReply(reply))
+        #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
+    }
+
     @Test("The halt ends when the state machine has a state that contains the entry (C11)")
     func ends() throws {
         var follower = try TestEngine()

@@ -66,6 +66,11 @@
                 throw StorageError(
                     .misuse, "SQLite \(version) cannot be used: install 3.37 or later, built for threads")
             }
+            // Every SQLite has this function. Without it this member would follow other rules than the others.
+            guard sqliteFunction("sqlite3_db_config", as: UnsafeRawPointer.self) != nil else {
+                throw StorageError(
+                    .misuse, "this program holds SQLite, but does not export its functions: build it with make static")
+            }
             let files = try DatabaseFiles(locking: path)
             self.files = files
             do {

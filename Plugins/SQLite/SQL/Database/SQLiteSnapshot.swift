@@ -25,8 +25,7 @@
         /// - Throws: `StorageError`, or the error of `source`. No file is left then.
         public static func export(_ source: SnapshotSource, to path: String) throws {
             try writeFile(from: source, at: path) {
-                try $0.execute(
-                    "PRAGMA secure_delete = ON; DROP TABLE _raft; DROP TABLE IF EXISTS \(AcceptedVersions.table)")
+                try $0.execute("PRAGMA secure_delete = ON; DROP TABLE _raft")
             }
         }
 

@@ -24,29 +24,19 @@
 
     /// A command of the state machine `sql`.
     ///
-    /// In JSON it is `{"statements":[…]}`, with an optional `"time"`, or `{"acceptVersion":"3.45.1"}`.
+    /// In JSON it is `{"statements":[…]}`, with an optional `"time"`.
     public enum SQLCommand: Hashable, Sendable {
         /// Runs statements. The output has a result for each.
         case execute(SQLBatch)
-        /// Lets members with this version of SQLite apply the later commands. The output lists the accepted versions.
-        case acceptVersion(String)
-        /// Accepts a version only if none is accepted yet. The first leader proposes it with its own version.
-        case acceptFirstVersion(String)
     }
 
     extension SQLCommand: Codable {
-        private enum CodingKeys: CodingKey { case statements, time, acceptVersion, acceptFirstVersion }
+        private enum CodingKeys: CodingKey { case statements, time }
 
         public init(from decoder: any Decoder) throws {
             let container = try decoder.container(keyedBy: CodingKeys.self)
-            if let version = try container.decodeIfPresent(String.self, forKey: .acceptVersion) {
-                self = .acceptVersion(version)
-            } else if let version = try container.decodeIfPresent(String.self, forKey: .acceptFirstVersion) {
-                self = .acceptFirstVersion(version)
-            } else {
-                let statements = try container.decode([SQLStatement].self, forKey: .statements)
-                self = .execute(SQLBatch(statements, time: try container.decodeIfPresent(Int64.self, forKey: .time)))
-            }
+            let statements = try container.decode([SQLStatement].self, forKey: .statements)
+            self = .execute(SQLBatch(statements, time: try container.decodeIfPresent(Int64.self, forKey: .time)))
         }
 
         public func encode(to encoder: any Encoder) throws {
@@ -55,8 +45,6 @@
             case .execute(let batch):
                 try container.encode(batch.statements, forKey: .statements)
                 try container.encode(batch.time, forKey: .time)
-            case .acceptVersion(let version): try container.encode(version, forKey: .acceptVersion)
-            case .acceptFirstVersion(let version): try container.encode(version, forKey: .acceptFirstVersion)
             }
         }
     }

@@ -5,7 +5,7 @@
     ///
     /// | item | encoding |
     /// |---|---|
-    /// | command | 1, the time, a list of statements; or 2 (accept) or 3 (accept the first), and a version as text |
+    /// | command | 1, the time, a list of statements |
     /// | query | a list of statements |
     /// | statement | the text, a list of values, a list of names with values in the order of the names' bytes |
     /// | output, answer | a list of results |
@@ -27,12 +27,6 @@
                 bytes.append(1)
                 write(signed: batch.time)
                 write(batch.statements)
-            case .acceptVersion(let version):
-                bytes.append(2)
-                write(text: version)
-            case .acceptFirstVersion(let version):
-                bytes.append(3)
-                write(text: version)
             }
         }
 
@@ -121,8 +115,6 @@
             case 1:
                 let time = try signed()
                 return .execute(SQLBatch(try statements(), time: time))
-            case 2: return .acceptVersion(try text())
-            case 3: return .acceptFirstVersion(try text())
             default: throw malformed("has an unknown kind of command")
             }
         }

@@ -6,6 +6,7 @@ import RaftMembership
 extension RaftEngine {
     mutating func machineHalted(_ halt: RaftStatus.Halt) {
         health.record(halt)
+        libraries.copyThrough = nil
         effects.append(.trace(.machineHalted(halt)))
         // If the state machine does not restore an installed snapshot, the node goes on with the log behind it.
         machineReached(halt.index)

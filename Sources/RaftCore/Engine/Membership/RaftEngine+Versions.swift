@@ -80,6 +80,8 @@ extension RaftEngine {
     /// Raises the versions in use to the highest that every member knows. The configuration changes in nothing else.
     mutating func raiseVersions() {
         guard !options.holdsVersion, configurations.isSettled, handover == nil, !hasDepartures else { return }
+        // A migration is work of the library in use, which the members may not have now (rule C17).
+        guard libraries.isSettled else { return }
         var next = membership
         next.versions = commonVersions
         if next.versions != membership.versions { append(next) }
@@ -88,6 +90,7 @@ extension RaftEngine {
     /// Returns the reason why an operator cannot raise the versions by these changes now; nil if there is none.
     func obstacle(toRaisingVersionsBy changes: [MembershipChange]) -> String? {
         guard changes == [.raiseVersion] else { return "the version cannot be raised together with another change" }
+        if !libraries.isSettled { return "the cluster is changing its library: end or cancel that switch first" }
         if hasDepartures { return "a removed member has not learned of its removal yet: try again" }
         let lacking = membership.members.indices.filter { slot in
             let id = membership.members[slot].member.id

@@ -231,7 +231,8 @@ extension RaftEngine {
                     term: term, stream: owed.stream, round: owed.number, hasMatch: owed.hasMatch,
                     accepted: following.verified,
                     matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
-                    lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own)),
+                    lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own,
+                    request: libraryRequest)),
             to: sender)
     }
 

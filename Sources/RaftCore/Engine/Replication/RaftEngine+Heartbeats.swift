@@ -28,6 +28,7 @@ extension RaftEngine {
         startReadRound()
         advanceMembership()
         tellOutdated()
+        endOwnSwitch()
         repeatTimeoutNow()
         handOverToServe()
         handOverToBetter()
@@ -115,6 +116,7 @@ extension RaftEngine {
             guard let slot = peerSlot(of: sender) else { return }
             noticeLoss(slot, accepted: reply.accepted)
         }
+        if let request = reply.request, let slot = peerSlot(of: sender) { handle(request, of: slot) }
     }
 
     /// Finds out whether requests were lost. A slow disk does not look like a loss, because the accepted index rises as

@@ -10,6 +10,7 @@ extension RaftEngine {
         times.log.lead(term, after: log.last.term, at: now)
         alignProgress()
         appendNoOp()
+        recordFirstLibrary()
         startReadRound()
     }
 

@@ -29,7 +29,7 @@ extension RaftEngine {
             reportDamage(to: sender, stream: request.stream)
             return
         }
-        if isCovered(snapshot) {
+        if !needsCopy(snapshot), isCovered(snapshot) {
             if snapshots.receiving != nil { dropReceiving() }
             // Acknowledge only durable entries, and never fewer than were applied (rule S3).
             let durable = min(commitIndex, log.flushed)
@@ -90,6 +90,9 @@ extension RaftEngine {
         }
         guard isWhole else { return }
         snapshots.receiving = nil
+        if role != .leader, needsCopy(receiving.snapshot), isCovered(receiving.snapshot) {
+            return installWithinLog(receiving.snapshot)
+        }
         // The missing entries may have arrived in another way, or this node may lead by now.
         guard role == .follower || role == .preCandidate, !isCovered(receiving.snapshot),
             admits(receiving.snapshot)
@@ -131,6 +134,21 @@ extension RaftEngine {
         let write = persist(
             truncateAfter: isWhole ? base : nil, snapshot: snapshot, purgeThrough: snapshot.last, replacesLog: true
         )
+        snapshots.installing = SnapshotState.Installing(snapshot: snapshot, write: write)
+        snapshots.naming = write
+        effects.append(.trace(.snapshotInstalling(snapshot.id)))
+    }
+
+    /// Installs a snapshot whose last entry the log has, for a state machine that cannot apply the log (rule C17). The
+    /// entries after it stay, because this node may have acknowledged them.
+    private mutating func installWithinLog(_ snapshot: Snapshot) {
+        // Its last entries are not durable here yet. The leader offers it again.
+        guard snapshot.last.index <= applySubmitted else { return }
+        snapshots.newest = snapshot
+        snapshots.isDamaged = false
+        snapshots.bytesAtLast = log.appendedBytes
+        log.purge(through: snapshot.last)
+        let write = persist(snapshot: snapshot, purgeThrough: snapshot.last)
         snapshots.installing = SnapshotState.Installing(snapshot: snapshot, write: write)
         snapshots.naming = write
         effects.append(.trace(.snapshotInstalling(snapshot.id)))

@@ -1,0 +1,88 @@
+package import RaftMembership
+
+/// A member's request to its leader, which it repeats with each reply to a heartbeat (rule C17).
+package enum LibraryRequest: Hashable, Sendable {
+    /// The member has applied the entry that began a switch, and runs with the next library.
+    case endSwitch(LogIndex)
+    /// The member needs a copy of a state that has this entry, although its log has the entry too.
+    case copy(through: LogIndex)
+}
+
+/// The libraries of this node and of its cluster, as its state machine has reported them.
+struct Libraries: Hashable, Sendable {
+    /// The library of this node; nil unless its state machine names one, and keeps its state on disk.
+    var own: String?
+    /// The state at the last applied entry.
+    var use: LibraryUse?
+    /// The entry that a copy must have, so that the halted state machine can go on after it.
+    var copyThrough: LogIndex?
+    /// The entry that began the last switch which this node has tried to end, with the term of that attempt.
+    var ended: LogID?
+
+    /// Whether the state machine has the library in use, and no switch has begun.
+    var isSettled: Bool { use.map { $0.next == nil && (own == nil || $0.used == own) } ?? true }
+}
+
+// One library applies each entry (rule C17). The applier decides that. The engine appends the entries that no caller
+// proposes, and gets a copy for a state machine that cannot apply its log.
+extension RaftEngine {
+    /// Records the library of a new leader before any command, unless the cluster is known to have one.
+    mutating func recordFirstLibrary() {
+        guard let own = libraries.own, libraries.use == nil else { return }
+        let entry = draft(of: .first(own))
+        append([entry][...], bytes: entry.entrySize)
+    }
+
+    private mutating func draft(of change: LibraryChange) -> EntryDraft {
+        let time = logTime(at: now)
+        return SessionRequest.library(change).draft(payload: [], at: time, options.sessions)
+    }
+
+    var libraryRequest: LibraryRequest? {
+        guard let own = libraries.own else { return nil }
+        guard halt == nil else { return snapshots.installing == nil ? neededCopy.map { .copy(through: $0) } : nil }
+        guard let use = libraries.use, use.next == own else { return nil }
+        return .endSwitch(use.since)
+    }
+
+    /// Carries out the request of a peer, as far as this leader can now.
+    mutating func handle(_ request: LibraryRequest, of slot: Int) {
+        switch request {
+        case .endSwitch(let begin):
+            // A learner could not lead when the others halt.
+            if membership.voters.contains(peers[slot].member.id) { endSwitch(begunAt: begin) }
+        case .copy(let index):
+            guard halt == nil, appliedIndex >= index, peers[slot].mode == .replicate else { return }
+            if newestSnapshot < index { takeSnapshot() } else { offerSnapshot(to: slot) }
+        }
+    }
+
+    /// Ends a switch if this leader has the next library itself.
+    mutating func endOwnSwitch() {
+        if role == .leader, isVoter, case .endSwitch(let begin) = libraryRequest { endSwitch(begunAt: begin) }
+    }
+
+    private mutating func endSwitch(begunAt begin: LogIndex) {
+        let attempt = LogID(term: term, index: begin)
+        guard libraries.ended != attempt else { return }
+        let entry = draft(of: .end(begin))
+        guard admission(of: [entry]).count == 1 else { return }
+        libraries.ended = attempt
+        append([entry][...], bytes: entry.entrySize)
+    }
+
+    // MARK: A state machine with another library
+
+    private var neededCopy: LogIndex? { halt?.cause == .library ? libraries.copyThrough : nil }
+
+    /// Returns whether the state machine needs this snapshot, whether or not the log has its entries.
+    func needsCopy(_ snapshot: Snapshot) -> Bool {
+        neededCopy.map { snapshot.last.index >= $0 && snapshot.last.index > newestSnapshot } ?? false
+    }
+
+    /// Whether the state machine has halted for its library, with a state that is good for reads of any age (rule R8).
+    var answersStaleReadsWhileHalted: Bool {
+        guard let halt, halt.cause == .library, let joined = configurations.firstNamed else { return false }
+        return halt.index > max(joined, commitAtStart)
+    }
+}
