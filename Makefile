@@ -35,7 +35,11 @@ FROM := $(shell date +%s)000
 endif
 # Programs to install hold the Swift runtime, so that they run where no toolchain is. They are built apart, for the flag
 # would rebuild everything.
-STATIC := -c release --static-swift-stdlib
+# They also hold the libsqlite3.a of the folder SQLITE, because an upgrade of the system must not change their results.
+SQLITE ?= $(shell pkg-config --variable=libdir sqlite3)
+HELD := $(CURDIR)/.build/sqlite
+STATIC := -c release --static-swift-stdlib $(addprefix -Xswiftc ,-Xfrontend -disable-autolink-library -Xfrontend sqlite3) \
+	-Xlinker $(HELD)/sqlite.o -Xlinker --dynamic-list=$(HELD)/exported
 # Installed programs have the heavy traits. A package of its own enables them where its manifest names swift-raft.
 INSTALLED := --traits default,$(HEAVY_TRAITS)
 # Checks from outside use these programs, unless BINARIES is the directory of others.
@@ -50,7 +54,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
 	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
-	check-page test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
+	check-page check-sqlite-versions test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
 # uses it too, through etcd's API.
@@ -160,13 +164,16 @@ raft-check: switches
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page
+	check-packaging check-page check-sqlite-versions
 
-# Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, and work.
+# Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
 check-static: static
 	@for program in .build/static/release/{raftd,raftctl}; do \
 		grep -q CNIOBoringSSL $$program || { echo "FAILED: $$program has no TLS"; exit 1; }; \
 		! ldd $$program | grep -E 'libswift|libFoundation' || { echo "FAILED: $$program needs a Swift toolchain"; exit 1; }; \
+		! ldd $$program | grep libsqlite3 || { echo "FAILED: $$program does not hold its SQLite"; exit 1; }; \
+		nm --dynamic --defined-only $$program | grep -q sqlite3_db_config || \
+			{ echo "FAILED: $$program does not export the functions of SQLite"; exit 1; }; \
 	done
 	@BINARIES=.build/static/release ETCD=1 scripts/run-demo.sh
 
@@ -179,6 +186,13 @@ check-etcd: $(CHECKED)
 # some: see the script.
 check-packaging: $(CHECKED)
 	@scripts/packaging/check.sh $(PARTS)
+
+# Upgrades SQLite on real processes under load, and has the bugs of an old one halt them. The programs must load the
+# system's SQLite, so that they can be given another one: see the script.
+check-sqlite-versions: deps
+	@[ -n "$(BINARIES)" ] || for program in raftd raftctl; do \
+		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
+	@scripts/sqlite/check-versions.py $(PARTS)
 
 # Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
 check-page: $(CHECKED)
@@ -254,6 +268,7 @@ release: deps
 
 # Builds raftctl, and raftd or another DAEMON, which is a product of the package in the folder PACKAGE.
 static: deps
+	@scripts/sqlite/prepare-static.sh "$(SQLITE)" $(HELD) .build/static/release/raftctl $(PROGRAMS)/release/$(DAEMON)
 	@$(SWIFT) build $(STATIC) $(INSTALLED) --scratch-path .build/static --product raftctl
 	@$(SWIFT) build $(STATIC) $(if $(filter .,$(PACKAGE)),$(INSTALLED)) --package-path $(PACKAGE) --scratch-path $(PROGRAMS) \
 		--product $(DAEMON)
