@@ -167,6 +167,58 @@ struct DiagnosisTests {
         #expect(restarts(cluster.killing(3)) == 0)
     }
 
+    @Test("The steps that refuse an entry are printed only if every member has failed at its command (C11)")
+    func refusingSteps() throws {
+        func steps(_ cluster: SampleCluster) -> [String] { Diagnosis(cluster.view()).problems.flatMap(\.steps) }
+        let three = try SampleCluster(machine: "sql")
+        let all = Diagnosis(three.failing(1, 2, 3).view())
+        #expect(all.problems.map(\.node) == [nil] && all.level == .unavailable)
+        let text = all.text(isVerbose: false)
+        #expect(text.contains("    1. Stop all of the nodes 1, 2, 3") && text.contains("refuseEntries: [7]"))
+        #expect(!steps(try SampleCluster(witnesses: [3], machine: "sql").failing(1, 2)).isEmpty)
+
+        #expect(steps(three.failing(1, 2)).isEmpty)
+        #expect(steps(three.failing(1, 2, 3).killing(3)).isEmpty)
+        #expect(steps(three.failing(1, 2, 3).with(3) { $0 = nil }).isEmpty)
+        #expect(steps(three.failing(1, 2).failing(3, at: 8)).isEmpty)
+        #expect(steps(three.failing(1, 2).failing(3, cause: .other)).isEmpty)
+        #expect(steps(try SampleCluster(learners: [4], machine: "sql").failing(1, 2, 3)).isEmpty)
+        #expect(steps(try SampleCluster(machine: "Notes").failing(1, 2, 3)).isEmpty)
+    }
+
+    @Test("A halted member is told to move its database away only if another one has applied the entry (C11)")
+    func movingAway() throws {
+        func isAdvised(_ cluster: SampleCluster) -> Bool {
+            Diagnosis(cluster.view()).problems.contains { $0.advice.contains("move that away") }
+        }
+        let two = try SampleCluster().failing(2, 3)
+        #expect(!isAdvised(two) && !isAdvised(two.failing(1)))
+        #expect(isAdvised(two.with(1) { $0?.status.appliedIndex = 7 }))
+    }
+
+    @Test("A switch of the library is an outage, and a halted member is told what it needs (C17)")
+    func libraries() throws {
+        let old = try SampleCluster(machine: "sql").with(1, 2, 3) {
+            $0?.status.library = "SQLite 1"
+            $0?.status.libraryInUse = "SQLite 1"
+        }
+        let switching = Diagnosis(old.with(1, 2, 3) { $0?.status.nextLibrary = "SQLite 2" }.view())
+        #expect(switching.level == .unavailable)
+        #expect(switching.problems.map(\.command) == ["raftctl switch-library --cancel"])
+
+        let upgraded = old.failing(1, 2, 3, cause: .library).with(1, 2, 3) { $0?.status.library = "SQLite 2" }
+        let advice = Diagnosis(upgraded.view()).problems.map(\.advice)
+        #expect(advice.count == 3 && advice.allSatisfy { $0.contains("a program that has SQLite 1") })
+
+        let behind = old.failing(3, cause: .library).with(1, 2) {
+            $0?.status.appliedIndex = 100
+            $0?.status.libraryInUse = "SQLite 2"
+        }
+        let waiting = Diagnosis(behind.with(3) { $0?.status.library = "SQLite 2" }.view())
+        #expect(waiting.problems.first?.advice.hasPrefix("wait") == true)
+        #expect(Diagnosis(behind.view()).problems.first?.advice.contains("a program that has SQLite 2") == true)
+    }
+
     @Test("A learner that once lost its data may be meant to stay a learner")
     func learner() throws {
         let problem = try #require(Diagnosis(try SampleCluster(learners: [4], returned: [4]).view()).problems.first)

@@ -168,6 +168,7 @@ package struct Diagnosis: Sendable {
         let status = view.leader?.status
         if status?.halt != nil { return ("the state machine of its leader, node \(leader), has halted", nil) }
         if status?.isDiskFull == true { return ("the disk of its leader, node \(leader), is full", nil) }
+        if let problem = librarySwitch { return ("it is switching its library, and answers only reads", problem) }
         if spareVoters(\.stores) < 0 { return ("too few voters can store entries", nil) }
         return isQuorumShort
             ? ("too many voters are short of room, so it takes only commands that free room", nil) : nil

@@ -48,8 +48,9 @@ extension RaftStatus {
         if let halt {
             writer.write(halt.index.rawValue)
             writer.writeString(halt.reason)
+            writer.write(halt.cause.rawValue)
         }
-        if let library { writer.writeString(library) }
+        if let library { for name in [library, libraryInUse, nextLibrary] { writer.writeString(name ?? "") } }
         return writer.bytes
     }
 
@@ -92,9 +93,17 @@ extension RaftStatus {
         isDiskFull = flags & 2 != 0
         isShortOfRoom = flags & 32 != 0
         if flags & 1 != 0 { failure = try reader.readString() }
-        if flags & 4 != 0 { halt = Halt(index: LogIndex(try reader.readBounded()), reason: try reader.readString()) }
+        if flags & 4 != 0 {
+            halt = Halt(index: LogIndex(try reader.readBounded()), reason: try reader.readString())
+            guard let cause = Halt.Cause(rawValue: try reader.read()) else { throw .outOfBounds(reader.offset - 1) }
+            halt?.cause = cause
+        }
         halt?.isTemporary = flags & 16 != 0
-        if flags & 8 != 0 { library = try reader.readString() }
+        guard flags & 8 != 0 else { return }
+        library = try reader.readString()
+        let (used, next) = (try reader.readString(), try reader.readString())
+        libraryInUse = used.isEmpty ? nil : used
+        nextLibrary = next.isEmpty ? nil : next
     }
 }
 

@@ -103,6 +103,10 @@ struct ApplierState {
     var isShort = false
     /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
     var nextMeasurement: Instant?
+    /// The library that must be the cluster's (rule C17); nil if any entry may be applied.
+    var ownLibrary: String?
+    /// The search for a way to go on; nil unless the state machine has halted for its library.
+    var librarySearch: LibrarySearch?
 
     /// The condition of the state machine.
     enum Condition {
@@ -129,8 +133,9 @@ struct ApplierState {
         _modify { yield &replicated.sessions }
     }
 
-    /// Whether the state machine waits for its disk, and still has the state of its last commit (rule C13).
-    var isHaltedForNow: Bool { condition == .halted && postponed != nil && !isUnconfirmed }
+    /// Whether the state machine waits for its disk or its library, and still has the state of its last commit (rules
+    /// C13, C17).
+    var isHaltedForNow: Bool { condition == .halted && (postponed != nil || librarySearch != nil) && !isUnconfirmed }
 
     /// Whether new requests must wait.
     var isWaiting: Bool { isRestoring || isAwaitingState || isPaused }
@@ -219,6 +224,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         self.clock = clock
         self.tracer = tracer
         self.report = report
+        if store != nil { state.ownLibrary = release.library }
     }
 
     var queuedCount: Int { queue.count + heldCount.load(ordering: .relaxed) }
@@ -359,7 +365,13 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
         }
         outputs.publishGap()
         endBatch()
+        showLibrary()
         report(.input(.applied(through: state.applied)))
+        if let obstacle = libraryObstacle { return halt(before: state.applied.next, obstacle, cause: .library) }
+        // After a copy from within the log, the entries that were ordered during the halt are still due (rule C17).
+        if state.ownLibrary != nil, state.orderedThrough > state.applied {
+            state.held.insert(.apply(through: state.orderedThrough, entries: [], waiters: WaiterQueue()), at: 0)
+        }
     }
 
     /// Shows the outputs of the applied entries, and the next timer.
@@ -370,7 +382,10 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
 
     /// Not inlined, because its callers would look up the timer's type also for a state machine without one.
     @inline(never)
-    private func showTimer() { gauge.show(deadline: machine.nextTimer?.nanoseconds) }
+    private func showTimer() {
+        // Its command would be refused during a switch of the library.
+        gauge.show(deadline: state.sessions.library?.next == nil ? machine.nextTimer?.nanoseconds : nil)
+    }
 
     private func drop(_ order: ApplyRequest) {
         switch order {
@@ -389,7 +404,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             state.orderedThrough = max(state.orderedThrough, through)
             guard state.condition == .working else {
                 fail(waiters, refusal)
-                return
+                return searchForOwnLibrary(in: storage, of: group)
             }
             apply(through: through, entries, waiters)
         case .read(let read, let proof):
@@ -439,6 +454,7 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             guard work != barrier else { return halt(before: work.index, work.reasonToHalt) }
             // The snapshot contains the entry before which the state machine has halted. Later requests wait for it.
             state.condition = .working
+            state.librarySearch = nil
             guard !snapshot.isWithoutBody else {
                 state.isWitness = true
                 state.applied = snapshot.last.index
@@ -491,19 +507,24 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
             return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
         }
         report(.input(.applied(through: state.applied)))
-        halt(before: state.applied.next, failed.reason)
+        halt(before: state.applied.next, failed.reason, cause: failed.cause)
         if let proposal = failed.proposal {
             let message = "\(failed.reason), at entry \(state.applied.next): other nodes may apply the command"
             tally.fail(proposal, RaftError(.unknown, message))
         }
     }
 
-    func halt(before index: LogIndex, _ reason: String, isTemporary: Bool = false) {
+    func halt(
+        before index: LogIndex, _ reason: String, isTemporary: Bool = false, cause: RaftStatus.Halt.Cause = .other
+    ) {
         (state.condition, state.postponed) = (.halted, nil)
         if !isTemporary { state.restoreRequest = nil }
-        report(.input(.machineHalted(RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary))))
+        let halt = RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary, cause: cause)
+        report(.input(.machineHalted(halt)))
         // Readers of outputs then read the state again, and learn of the halt from the error.
         outputs.publishGap()
+        state.librarySearch = cause == .library ? LibrarySearch(from: index, state.sessions.library) : nil
+        searchForOwnLibrary(in: storage, of: group)
     }
 
     func fail(_ waiters: WaiterQueue, _ error: RaftError) {

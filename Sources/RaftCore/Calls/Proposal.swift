@@ -26,7 +26,7 @@ package class Proposal: @unchecked Sendable {
     var isCommand: Bool {
         switch session {
         case nil, .call: true
-        case .open, .close, .digest: false
+        case .open, .close, .digest, .library: false
         }
     }
     /// The batch that the proposal belongs to; nil for a single command.

@@ -84,6 +84,7 @@ extension RaftEngine {
     private var refusesAllCommands: Bool {
         halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
             || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumShort
+            || libraries.use?.next != nil
     }
 
     /// The stamp for a leader's entries and heartbeats; nil if the state machine does not use time.

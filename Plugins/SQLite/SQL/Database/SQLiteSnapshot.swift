@@ -28,7 +28,7 @@
         /// - Throws: `StorageError`, or the error of `source`. No file is left then.
         public static func export(_ source: SnapshotSource, to path: String) throws {
             try writeFile(from: source, at: path, clearsUnusedBytes: true) {
-                try $0.execute("DROP TABLE _raft; DROP TABLE IF EXISTS \(AcceptedVersions.table)")
+                try $0.execute("DROP TABLE _raft")
             }
         }
 

@@ -10,8 +10,12 @@ extension RaftEngine {
         return applySubmitted >= max(joined, commitAtStart)
     }
 
-    /// Whether the state machine has halted only until its state can be written, and had caught up before (rule C13).
-    var isReadableWhileHalted: Bool { isCopyableWhileHalted && appliedIndex >= commitAtStart }
+    /// Whether the state machine had caught up, and has halted only until its state can be written (rule C13) or for
+    /// its library (rule C17).
+    var isReadableWhileHalted: Bool {
+        guard let halt, halt.cause == .library else { return isCopyableWhileHalted && appliedIndex >= commitAtStart }
+        return configurations.firstNamed.map { halt.index > max($0, commitAtStart) } ?? false
+    }
 
     /// Whether the state machine has halted only until its state can be written, and has the state with which this
     /// node became a member. That is enough for a backup, because a backup names its entry.
