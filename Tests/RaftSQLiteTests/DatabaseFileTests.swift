@@ -12,6 +12,46 @@
         private static let endless =
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT count(*) FROM n"
 
+        // MARK: Importing
+
+        @Test("An existing database comes in if it has what the migrations create, and no migration runs on it")
+        func importing() throws {
+            let target = try OpenStore()
+            target.version = 3
+            let file = target.directory.path + "/existing"
+            let existing = try DatabaseQueue(path: file)
+            try existing.write { try Scripts.migrate($0, to: 1) }
+            let error = try #require(throws: StorageError.self) { try target.store.importedState(from: file) }
+            #expect(error.message.contains("column item.color is missing") && error.message.contains("index colors"))
+
+            try existing.write { db in
+                for version in 2...3 { try Scripts.migrate(db, to: version) }
+                try db.execute(sql: "INSERT INTO item (color) VALUES ('red'); CREATE TABLE grdb_migrations (a)")
+            }
+            let state = try bytes { try target.store.importedState(from: file).write(to: $0) }
+            try target.store.install(source(of: state), records: [])
+            #expect(try target.commit("SELECT color FROM item") == ["red"])
+            let files = try FileManager.default.contentsOfDirectory(atPath: target.directory.path)
+            #expect(!files.contains { $0.contains("temporary") })
+        }
+
+        @Test("The database of a node comes in with its version, and without its records")
+        func importingState() throws {
+            let old = try OpenStore()
+            try old.apply("INSERT INTO item (name) VALUES ('a')")
+            try old.store.commit([StateRecord(key: 1, value: [1])])
+            let new = try OpenStore()
+            new.version = 3
+            try new.store.install(
+                source(of: bytes { try new.store.importedState(from: old.path).write(to: $0) }), records: [])
+            #expect(try new.commit("SELECT name, color IS NULL FROM item") == ["a 0"])
+        }
+
+        @Test("A table cannot hide a built-in name")
+        func builtInName() throws {
+            #expect(throws: CommandRefused.self) { try OpenStore().apply("CREATE TABLE pragma_table_list (a)") }
+        }
+
         // MARK: Opening
 
         @Test("A second node cannot open the database, also through a link")
@@ -114,7 +154,7 @@
             try one.store.commit([StateRecord(key: 1, value: Array(String(repeating: "secret", count: 3000).utf8))])
             try SQLiteSnapshot.export(source(of: one.snapshot()), to: one.path + ".sqlite")
             let file = try Data(contentsOf: URL(filePath: one.path + ".sqlite"))
-            for word in ["secret", "_raft"] { #expect(file.range(of: Data(word.utf8)) == nil, "\(word)") }
+            for word in ["secret", "TABLE _raft ("] { #expect(file.range(of: Data(word.utf8)) == nil, "\(word)") }
             let rows = "PRAGMA integrity_check; SELECT * FROM item; SELECT * FROM pair"
             let isEqual =
                 try DatabaseQueue(path: one.path + ".sqlite").read { try $0.texts(rows) } == one.store.answer(rows)

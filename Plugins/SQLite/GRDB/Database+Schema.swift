@@ -11,11 +11,24 @@
             return try Int.fetchOne(self, sql: "SELECT version FROM main._raft_migration") ?? 0
         }
 
-        func setMigratedVersion(_ version: Int) throws {
-            try execute(
+        func setMigratedVersion(_ version: Int) throws { try execute(sql: Self.statements(toRecord: version)) }
+
+        static func statements(toRecord version: Int) -> String {
+            """
+            CREATE TABLE IF NOT EXISTS main._raft_migration (version INTEGER NOT NULL);
+            REPLACE INTO main._raft_migration (rowid, version) VALUES (1, \(version))
+            """
+        }
+
+        /// Returns the user's tables, columns, indexes, views and triggers, each with its kind and in lower case.
+        func partsOfSchema() throws -> [String] {
+            try String.fetchAll(
+                self,
                 sql: """
-                    CREATE TABLE IF NOT EXISTS main._raft_migration (version INTEGER NOT NULL);
-                    REPLACE INTO main._raft_migration (rowid, version) VALUES (1, \(version))
+                    WITH own AS (SELECT * FROM main.sqlite_master WHERE name NOT GLOB 'sqlite_*' AND name NOT GLOB '_raft*')
+                    SELECT lower(type || ' ' || name) FROM own
+                    UNION SELECT lower('column ' || own.name || '.' || c.name) FROM own, pragma_table_xinfo(own.name) c
+                    WHERE own.type = 'table' ORDER BY 1
                     """)
         }
 

@@ -19,7 +19,7 @@
     ///
     /// `@unchecked Sendable`: reads and `problems` use only constants. All other calls come one at a time, as
     /// `StoredStateMachine` says.
-    public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, @unchecked Sendable {
+    public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, StateImporter, @unchecked Sendable {
         public typealias Command = Machine.Command
         public typealias Output = Machine.Output
         public typealias Query = Machine.Query
@@ -235,6 +235,28 @@
             try database.install(source, records: records)
             loadTimer()
             foreignKeys.suspect()
+        }
+
+        /// Returns whether a file is an SQLite database.
+        public func canImport(_ path: String) -> Bool { ReplicatedDatabase<GRDBConnection>.canImport(path) }
+
+        /// Returns a copy of an SQLite database, if it has everything that the migrations create.
+        ///
+        /// An export says which migrations it has. Any other file must have all of them.
+        public func importedState(from path: String) throws -> any SnapshotView {
+            var version = Machine.version
+            return try database.importedState(from: path) { source, trial in
+                let (recorded, parts) = try source.use { (try $0.migratedVersion(), Set(try $0.partsOfSchema())) }
+                guard recorded <= version else {
+                    return ["it has version \(recorded), which this program does not know"]
+                }
+                if recorded > 0 { version = recorded }
+                try SQLiteStore(machine, in: trial).migrate(to: version)
+                return try trial.inspect { try $0.use { try $0.partsOfSchema() } }.filter { !parts.contains($0) }
+                    .map { "\($0) is missing, which the migrations create" }
+            } finish: {
+                try $0.execute(Database.statements(toRecord: version))
+            }
         }
 
         public func sync() throws { try database.sync() }

@@ -132,7 +132,7 @@
         /// Returns a copy of an SQLite database, if its schema keeps the rules and its indexes are right.
         public func importedState(from path: String) throws -> any SnapshotView {
             try database.importedState(from: path) { source, trial in
-                try SchemaTrial(source: source, trial: trial).problems(valueBytes: options.limits.valueBytes)
+                try SchemaTrial(source: source.raw, trial: trial).problems(valueBytes: options.limits.valueBytes)
             }
         }
 

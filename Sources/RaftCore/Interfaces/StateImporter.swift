@@ -6,7 +6,7 @@ public protocol StateImporter {
     /// Returns whether a file is of the kind that ``importedState(from:)`` takes. It should read only the first bytes.
     func canImport(_ path: String) -> Bool
 
-    /// Checks a file, and returns its content as a state of the highest version that the state machine knows.
+    /// Checks a file, and returns its content as a state. The cluster begins with the state machine's highest version.
     /// - Throws: `StorageError` that names everything in the file that cannot be used.
     func importedState(from path: String) throws -> any SnapshotView
 }

@@ -21,7 +21,7 @@
         ///   - finish: Adds what the state machine needs to the copy.
         /// - Throws: `StorageError`, which has a line for each problem.
         public func importedState(
-            from file: String, problems: (_ source: RawConnection, _ trial: ReplicatedDatabase) throws -> [String],
+            from file: String, problems: (_ source: Connection, _ trial: ReplicatedDatabase) throws -> [String],
             finish: (RawConnection) throws -> Void = { _ in }
         ) throws -> any SnapshotView {
             let trial = makeTemporary()
@@ -37,7 +37,7 @@
                 }
                 try DeepStack().run {
                     try Self.require(none: try Self.problems(ofFormat: source), in: file)
-                    try Self.require(none: try problems(source, trial), in: file)
+                    try Self.require(none: try problems(connection, trial), in: file)
                     try Self.require(none: try Self.problems(ofRows: source), in: file)
                     try source.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE")
                     try withStorageErrors(at: copy) {
@@ -50,6 +50,10 @@
                 defer { connection.close() }
                 // With statistics, plans would depend on when a member has read them.
                 try connection.execute("DROP TABLE IF EXISTS sqlite_stat1; DROP TABLE IF EXISTS sqlite_stat4")
+                // The file may be that of a node whose log is lost.
+                if try !connection.texts("SELECT 1 FROM sqlite_master WHERE sql = ?1", RecordTable.definition).isEmpty {
+                    try connection.execute("DROP TABLE _raft")
+                }
                 try RecordTable.create(in: connection)
                 try finish(connection)
                 return ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
@@ -84,6 +88,7 @@
 
         /// A wrong index would later halt every member.
         private static func problems(ofRows source: RawConnection) throws -> [String] {
+            if let reason = try SchemaFacts.hiddenName(on: source) { return [reason] }
             var problems: [String]
             do {
                 problems = try source.texts("PRAGMA integrity_check(20)").filter { $0 != "ok" }

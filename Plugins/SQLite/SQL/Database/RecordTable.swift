@@ -14,13 +14,13 @@
             guard try connection.run("SELECT count(*) FROM sqlite_schema") > 0 else { return false }
             throw StorageError(
                 .foreign,
-                "the database \(path) has tables that were not replicated: choose a new path, and insert the rows with "
-                    + "commands")
+                "the database \(path) has tables that were not replicated: choose a new path, and restore the "
+                    + "cluster from this file")
         }
 
-        static func create(in connection: RawConnection) throws {
-            try connection.execute("CREATE TABLE _raft (key INTEGER PRIMARY KEY, value BLOB NOT NULL)")
-        }
+        static let definition = "CREATE TABLE _raft (key INTEGER PRIMARY KEY, value BLOB NOT NULL)"
+
+        static func create(in connection: RawConnection) throws { try connection.execute(definition) }
 
         static func read(from connection: RawConnection) throws -> [StateRecord] {
             try connection.withStatement("SELECT key, value FROM main._raft") { rows in

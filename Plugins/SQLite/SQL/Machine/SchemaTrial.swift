@@ -22,7 +22,7 @@
             var problems: [String] = []
             var refused: [Object] = []
             var created: [Object] = []
-            for object in try objects() where try !isPart(object, of: refused) {
+            for object in try objects() where try object.sql != RecordTable.definition && !isPart(object, of: refused) {
                 if let reason = try run(object.sql) {
                     problems.append("\(object.type) \(object.name): \(reason.message)")
                     refused.append(object)
