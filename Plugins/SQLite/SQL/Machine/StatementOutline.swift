@@ -245,7 +245,7 @@
         /// Returns a name in the form that ``Part/tables`` has.
         static func key(_ name: UnsafeRawBufferPointer) -> [UInt8] { Tokenizer.name(name) }
 
-        /// Returns whether each statement of a text is a `DELETE` or a `DROP`.
+        /// Returns whether each statement of a text is a `DELETE`, a `DROP`, or a part of their frame.
         static func onlyDeletes(_ text: String) -> Bool {
             text.withCString { text in
                 var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
@@ -257,7 +257,9 @@
                     depth += token == .open ? 1 : token == .close ? -1 : 0
                     guard endsWith || previous == .semicolon && token != .semicolon else { continue }
                     let verb = String(decoding: bytes, as: UTF8.self).lowercased()
-                    guard ["delete", "drop", "with"].contains(verb) else { return false }
+                    guard ["delete", "drop", "with", "begin", "commit", "end", "pragma"].contains(verb) else {
+                        return false
+                    }
                     isInWith = verb == "with"
                 }
                 return true
