@@ -102,16 +102,6 @@
 
         func records() throws -> [StateRecord] { try RecordTable.read(from: connection) }
 
-        /// Returns a sentence for each pair of tables between which foreign keys are violated.
-        func foreignKeyViolations() throws -> [String] {
-            var counts: [ForeignKeyViolation: Int] = [:]
-            try ForeignKeyViolation.forEach(on: connection) { violation in
-                counts[ForeignKeyViolation(table: violation.table, parent: violation.parent), default: 0] += 1
-                return true
-            }
-            return counts.map { $1 == 1 ? "\($0)" : "\($0), \($1) times" }.sorted()
-        }
-
         /// Returns the size of the pages that are not free.
         func usedBytes() throws -> Int {
             let pages = try connection.run("PRAGMA page_count") - connection.run("PRAGMA freelist_count")

@@ -198,9 +198,6 @@
             try use { try body($0.connection) }
         }
 
-        /// Returns a sentence for each pair of tables between which foreign keys are violated. Reads all child tables.
-        public func foreignKeyViolations() throws -> [String] { try use { try $0.writer.foreignKeyViolations() } }
-
         public func commit(_ changes: [StateRecord]) throws {
             try use { writing in
                 if let damage = writing.views.damage.withLock({ $0 }) { throw damage }

@@ -68,8 +68,6 @@
             // One match is one step, and its time is the product of the lengths of the text and the pattern.
             sqlite3_limit(handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 500)
             try dropModules()
-            // A query only shows this setting.
-            try raw.execute("PRAGMA foreign_keys = ON")
             if !isReadOnly { try prepareForCommands() }
             sqlite3_set_authorizer(
                 handle,
