@@ -6,8 +6,7 @@
     @Suite("The formats of the state machine sql")
     struct SQLFormatTests {
         private static let values: [SQLValue] = [.null, -2, 1.5, "é", .blob([0, 255])]
-        private static let command = SQLCommand.execute(
-            SQLBatch([SQLStatement("S", values, named: ["b": 64, "a": .null])], time: 300))
+        private static let command = SQLBatch([SQLStatement("S", values, named: ["b": 64, "a": .null])], time: 300)
 
         @Test("The bytes of a command stay the same, because logs keep them; no part of them is a command")
         func command() throws {
@@ -39,9 +38,9 @@
         func json() throws {
             let text = String(decoding: try JSONEncoder().encode(Self.values + [.real(.infinity)]), as: UTF8.self)
             #expect(text == #"[null,-2,1.5,"é",{"blob":"00ff"},{"real":"inf"}]"#)
-            #expect(try JSONDecoder().decode(SQLCommand.self, from: JSONEncoder().encode(Self.command)) == Self.command)
-            let short = try JSONDecoder().decode(SQLCommand.self, from: Data(#"{"statements":["S"],"time":1}"#.utf8))
-            #expect(short == .execute(SQLBatch(["S"], time: 1)))
+            #expect(try JSONDecoder().decode(SQLBatch.self, from: JSONEncoder().encode(Self.command)) == Self.command)
+            let short = try JSONDecoder().decode(SQLBatch.self, from: Data(#"{"statements":["S"],"time":1}"#.utf8))
+            #expect(short == SQLBatch(["S"], time: 1))
             #expect(throws: DecodingError.self) {
                 try JSONDecoder().decode(SQLValue.self, from: Data(#"{"blob":"0"}"#.utf8))
             }

@@ -32,7 +32,7 @@
         }
 
         @discardableResult
-        func apply(_ command: SQLCommand, commits: Bool = true) throws -> [SQLResult] {
+        func apply(_ command: SQLBatch, commits: Bool = true) throws -> [SQLResult] {
             index += 1
             machine.advance(to: EntryPosition(index: LogIndex(index)))
             let results = try machine.apply(command)
@@ -43,7 +43,7 @@
         /// Applies statements at 2001-09-09 01:46:40.
         @discardableResult
         func execute(_ statements: SQLStatement..., commits: Bool = true) throws -> [SQLResult] {
-            try apply(.execute(SQLBatch(statements, time: 1_000_000_000_000)), commits: commits)
+            try apply(SQLBatch(statements, time: 1_000_000_000_000), commits: commits)
         }
 
         func rows(_ query: SQLStatement) throws -> [[SQLValue]] { try machine.answer([query]).flatMap(\.rows) }
@@ -80,7 +80,7 @@
                 ("CREATE TRIGGER x AFTER DELETE ON t BEGIN DELETE FROM u; END", false),
             ])
         func freesRoom(sql: String, isExpected: Bool) {
-            #expect(SQLMachine.freesRoom(.execute(SQLBatch(["DROP TABLE v", SQLStatement(sql)]))) == isExpected)
+            #expect(SQLMachine.freesRoom(SQLBatch(["DROP TABLE v", SQLStatement(sql)])) == isExpected)
         }
 
         @Test("Statements take positional and named parameters, and return rows, changes and the last row id")
@@ -264,7 +264,7 @@
                         "DELETE FROM t WHERE a = ?",
                     ])
                     let statement = SQLStatement(sql, [.integer(Int64(random.index(below: 6)))])
-                    return .execute(SQLBatch([table, statement], time: Int64(random.index(below: 1 << 40))))
+                    return SQLBatch([table, statement], time: Int64(random.index(below: 1 << 40)))
                 },
                 queries: [["SELECT count(*) FROM t"]],
                 state: { try $0.query(["SELECT * FROM t"]) })

@@ -98,7 +98,7 @@
                         bench.machine.advance(to: EntryPosition(index: LogIndex(UInt64(index + 2))))
                         do {
                             outcomes.append(
-                                "\(try bench.machine.apply(.execute(SQLBatch([SQLStatement(log[index])], time: 0))))")
+                                "\(try bench.machine.apply(SQLBatch([SQLStatement(log[index])], time: 0)))")
                         } catch let refusal as CommandRefused {
                             outcomes.append(refusal.description)
                         }

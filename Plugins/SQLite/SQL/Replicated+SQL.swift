@@ -6,7 +6,7 @@
         /// Runs statements as one transaction, at the time of this host's wall clock. Returns a result for each.
         @discardableResult
         public func execute(_ statements: [SQLStatement]) async throws(RaftError) -> [SQLResult] {
-            try await propose(.execute(SQLBatch(statements)))
+            try await propose(SQLBatch(statements))
         }
 
         /// Runs a statement as one transaction. If the text has several, this returns the result of the last one.

@@ -79,14 +79,12 @@
         /// Applies a command, and returns a result for each statement.
         ///
         /// - Throws: `CommandRefused` with an ``SQLError``. Nothing has changed then.
-        public func apply(_ command: SQLCommand) throws -> [SQLResult] {
-            switch command {
-            case .execute where options.refusedEntries.contains(index):
+        public func apply(_ command: SQLBatch) throws -> [SQLResult] {
+            guard !options.refusedEntries.contains(index) else {
                 throw CommandRefused(SQLError(.notAllowed, "an operator has refused this entry of the log"))
-            case .execute(let batch):
-                return try database.runCommand(at: index, wallClock: .milliseconds(batch.time)) {
-                    try $0.execute(batch.statements)
-                }
+            }
+            return try database.runCommand(at: index, wallClock: .milliseconds(command.time)) {
+                try $0.execute(command.statements)
             }
         }
 
@@ -94,10 +92,8 @@
         public func rollback() { database.rollback() }
 
         /// Returns whether all statements are `DELETE` or `DROP`.
-        public static func freesRoom(_ command: SQLCommand) -> Bool {
-            switch command {
-            case .execute(let batch): batch.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
-            }
+        public static func freesRoom(_ command: SQLBatch) -> Bool {
+            command.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
         }
 
         // MARK: Queries
@@ -145,10 +141,10 @@
 
         // MARK: Codecs
 
-        public static func encodeCommand(_ command: SQLCommand, into bytes: inout [UInt8]) {
+        public static func encodeCommand(_ command: SQLBatch, into bytes: inout [UInt8]) {
             SQLWriter.append(to: &bytes) { $0.write(command) }
         }
-        public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> SQLCommand {
+        public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> SQLBatch {
             try SQLReader.read(bytes) { try $0.command() }
         }
         public static func encodeOutput(_ output: [SQLResult], into bytes: inout [UInt8]) {

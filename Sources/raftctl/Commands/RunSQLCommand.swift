@@ -66,7 +66,7 @@ struct RunSQLCommand: AsyncParsableCommand {
             if let results = try await query(statements, with: client) {
                 try show(results, index: nil)
             } else {
-                let (results, index) = try await apply(.execute(SQLBatch(statements)), with: client)
+                let (results, index) = try await apply(SQLBatch(statements), with: client)
                 try show(results, index: index, summary: Self.summary(of: results))
             }
             await client.close()
@@ -123,7 +123,7 @@ struct RunSQLCommand: AsyncParsableCommand {
             }
         }
 
-        private func apply(_ command: SQLCommand, with client: RaftClient) async throws -> ([SQLResult], LogIndex?) {
+        private func apply(_ command: SQLBatch, with client: RaftClient) async throws -> ([SQLResult], LogIndex?) {
             var bytes: [UInt8] = []
             SQLMachine.encodeCommand(command, into: &bytes)
             let session = client.makeSession()

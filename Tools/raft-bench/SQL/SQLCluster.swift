@@ -13,7 +13,7 @@
         /// Transactions of one insert each.
         static let inserts = Load.Requests { _, _ in
             var bytes: [UInt8] = []
-            SQLMachine.encodeCommand(.execute(SQLBatch([SQLStatement(insert, [.blob(value)])])), into: &bytes)
+            SQLMachine.encodeCommand(SQLBatch([SQLStatement(insert, [.blob(value)])]), into: &bytes)
             return .propose(bytes)
         }
 
@@ -57,7 +57,7 @@
         }
 
         func execute(_ statements: [SQLStatement]) async throws {
-            try await withClient { _ = try await $0.machine(SQLMachine.self).propose(.execute(SQLBatch(statements))) }
+            try await withClient { _ = try await $0.machine(SQLMachine.self).propose(SQLBatch(statements)) }
         }
 
         func query(_ statement: SQLStatement) async throws {

@@ -21,13 +21,10 @@
             swap(&writer.bytes, &bytes)
         }
 
-        mutating func write(_ command: SQLCommand) {
-            switch command {
-            case .execute(let batch):
-                bytes.append(1)
-                write(signed: batch.time)
-                write(batch.statements)
-            }
+        mutating func write(_ command: SQLBatch) {
+            bytes.append(1)
+            write(signed: command.time)
+            write(command.statements)
         }
 
         mutating func write(_ statements: [SQLStatement]) {
@@ -110,13 +107,10 @@
             return value
         }
 
-        mutating func command() throws -> SQLCommand {
-            switch try byte() {
-            case 1:
-                let time = try signed()
-                return .execute(SQLBatch(try statements(), time: time))
-            default: throw malformed("has an unknown kind of command")
-            }
+        mutating func command() throws -> SQLBatch {
+            guard try byte() == 1 else { throw malformed("has an unknown kind of command") }
+            let time = try signed()
+            return SQLBatch(try statements(), time: time)
         }
 
         mutating func statements() throws -> [SQLStatement] {

@@ -1,7 +1,9 @@
 #if SQLite
     import Glibc
 
-    /// Statements that are one transaction: if one fails, none has an effect.
+    /// A command of the state machine `sql`: statements that are one transaction. If one fails, none has an effect.
+    ///
+    /// In JSON it is `{"statements":[…]}`, with an optional `"time"`.
     public struct SQLBatch: Hashable, Sendable {
         public var statements: [SQLStatement]
         /// The time that `'now'` and `CURRENT_TIMESTAMP` have on every member, in milliseconds since 1970.
@@ -22,30 +24,14 @@
         }
     }
 
-    /// A command of the state machine `sql`.
-    ///
-    /// In JSON it is `{"statements":[…]}`, with an optional `"time"`.
-    public enum SQLCommand: Hashable, Sendable {
-        /// Runs statements. The output has a result for each.
-        case execute(SQLBatch)
-    }
-
-    extension SQLCommand: Codable {
+    extension SQLBatch: Codable {
         private enum CodingKeys: CodingKey { case statements, time }
 
         public init(from decoder: any Decoder) throws {
             let container = try decoder.container(keyedBy: CodingKeys.self)
-            let statements = try container.decode([SQLStatement].self, forKey: .statements)
-            self = .execute(SQLBatch(statements, time: try container.decodeIfPresent(Int64.self, forKey: .time)))
-        }
-
-        public func encode(to encoder: any Encoder) throws {
-            var container = encoder.container(keyedBy: CodingKeys.self)
-            switch self {
-            case .execute(let batch):
-                try container.encode(batch.statements, forKey: .statements)
-                try container.encode(batch.time, forKey: .time)
-            }
+            self.init(
+                try container.decode([SQLStatement].self, forKey: .statements),
+                time: try container.decodeIfPresent(Int64.self, forKey: .time))
         }
     }
 #endif
