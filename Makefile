@@ -187,12 +187,15 @@ check-etcd: $(CHECKED)
 check-packaging: $(CHECKED)
 	@scripts/packaging/check.sh $(PARTS)
 
-# Upgrades SQLite on real processes under load, and has the bugs of an old one halt them. The programs must load the
-# system's SQLite, so that they can be given another one: see the script.
-check-sqlite-versions: deps
-	@[ -n "$(BINARIES)" ] || for program in raftd raftctl; do \
+# Real processes: the migrations of Django and Alembic; a rolling upgrade with a migration, and one of SQLite, under load;
+# and the bugs of an old SQLite. Continues in the folder of `make test-plugins`, for these programs load the system's
+# SQLite, and so can be given another one.
+check-sqlite: deps
+	@for program in raftd raftctl MigratingService; do \
 		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
-	@scripts/sqlite/check-versions.py $(PARTS)
+	@BINARIES=.build-test/debug scripts/sqlite/check-frameworks.py
+	@scripts/sqlite/check-migration.py .build-test/debug
+	@BINARIES=.build-test/debug scripts/sqlite/check-versions.py
 
 # Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
 check-page: $(CHECKED)
@@ -215,13 +218,6 @@ check-servers: deps
 	@$(SWIFT) test $(QUICK) --package-path Examples/Servers
 	@scripts/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
 	@scripts/check-jobs.py Examples/Servers/.build/debug/Jobs
-
-# Upgrades three real processes under load to a release with a migration, after two faulty releases. Continues in the
-# folder of `make test-plugins`.
-check-migration: deps
-	@for program in MigratingService raftctl; do \
-		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
-	@scripts/check-migration.py .build-test/debug
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
 test-system:

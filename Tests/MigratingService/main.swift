@@ -1,5 +1,5 @@
-// A node with several releases of one state machine on SQLite, for scripts/check-migration.py. It writes all the time,
-// and prints the name of each author whose command was acknowledged.
+// A node with several releases of one state machine on SQLite, for scripts/sqlite/check-migration.py. It writes
+// all the time, and prints the name of each author whose command was acknowledged.
 //
 // usage: MigratingService RELEASE NODE FOLDER
 
