@@ -384,7 +384,9 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     @inline(never)
     private func showTimer() {
         // Its command would be refused during a switch of the library.
-        gauge.show(deadline: state.sessions.library?.next == nil ? machine.nextTimer?.nanoseconds : nil)
+        // The accessor `state.sessions` would allocate here, for each batch.
+        let isSwitching = state.replicated.sessions.library?.next != nil
+        gauge.show(deadline: isSwitching ? nil : machine.nextTimer?.nanoseconds)
     }
 
     private func drop(_ order: ApplyRequest) {
