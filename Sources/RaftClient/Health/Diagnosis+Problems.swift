@@ -88,7 +88,8 @@ extension Diagnosis {
                 .halted, .critical,
                 saying: "the state machine of node \(id) has halted before entry \(halt.index): \(halt.reason)",
                 advice: advice, run: needsRestart ? "systemctl restart raftd@\(id)" : log)
-            if needsRestart, row.votes { found.append(delayingRestart(found.removeLast())) }
+            let takesWrites = members.contains { $0.stores && $0.state != .halted }
+            if needsRestart, row.votes, takesWrites { found.append(delayingRestart(found.removeLast())) }
         }
         if status.isDiskFull {
             add(

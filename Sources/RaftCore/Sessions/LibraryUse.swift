@@ -62,7 +62,10 @@ package enum LibraryChange: Hashable, Sendable {
                 let advice = use.next == nil ? "" : ": cancel the switch to keep it"
                 throw RaftError(.changeRefused, "the cluster uses \(library) already\(advice)")
             }
-            guard !library.isEmpty, library.utf8.count <= Self.maximumNameBytes else {
+            // A version without the name would stop all writes, and no member could end the switch.
+            guard library.split(separator: " ").first == use.used.split(separator: " ").first,
+                library.utf8.count <= Self.maximumNameBytes
+            else {
                 throw RaftError(.changeRefused, "that is not a valid library: write it like '\(use.used)'")
             }
             return library == use.next ? use : LibraryUse(used: use.used, next: library, since: index)
