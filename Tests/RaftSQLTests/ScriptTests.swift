@@ -26,7 +26,7 @@
             "The rebuild of a parent keeps its children, and foreign keys are on again afterwards",
             arguments: ["ON DELETE CASCADE", "ON DELETE SET NULL", "DEFERRABLE INITIALLY DEFERRED", ""],
             [
-                "%", "BEGIN; % COMMIT",
+                "%", "BEGIN; % COMMIT", "PRAGMA foreign_keys = OFF; BEGIN; PRAGMA foreign_keys = ON; % COMMIT",
                 "PRAGMA foreign_keys=off; BEGIN TRANSACTION; % PRAGMA foreign_key_check; END; PRAGMA foreign_keys=1",
             ])
         func rebuild(clause: String, frame: String) throws {

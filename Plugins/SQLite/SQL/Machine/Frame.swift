@@ -26,6 +26,8 @@
             case .commit:
                 guard isOpen else { throw Self.unpaired }
                 isOpen = false
+            // SQLite ignores it there too. Otherwise a later rebuild in the same frame would delete child rows.
+            case .foreignKeys(true) where isOpen: break
             case .foreignKeys(let areOn):
                 if areOn { try resumeForeignKeys() }
                 if !areOn, pause == nil { pause = try writer.map { try ForeignKeyPause(on: $0) } }
