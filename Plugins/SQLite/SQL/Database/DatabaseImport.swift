@@ -26,18 +26,19 @@
         ) throws -> any SnapshotView {
             let trial = makeTemporary()
             _ = try trial.open()
-            // Closing the trial deletes this file.
+            // Closing the trial deletes these files.
+            let scratch = trial.path + "-new"
             let copy = trial.path + "-part"
             try withStorageErrors(at: file) {
-                let connection = try openSource(file)
-                let source = RawConnection(borrowing: connection.handle)
-                defer {
-                    source.close()
-                    connection.close()
-                }
-                try DeepStack().run {
+                try Self.use(try openSource(file)) { connection, source in
                     try Self.require(none: try Self.problems(ofFormat: source), in: file)
                     try Self.require(none: try problems(connection, trial), in: file)
+                    try Self.copyPages(of: source, to: scratch)
+                }
+                defer { unlink(scratch) }
+                // With a read-only connection, VACUUM changes the row ids of a table with a CHECK constraint.
+                try Self.use(try connect(ScratchFiles.uri(of: scratch), false)) { _, source in
+                    try source.execute("PRAGMA ignore_check_constraints = ON")
                     try Self.require(none: try Self.problems(ofRows: source), in: file)
                     try source.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE")
                     try withStorageErrors(at: copy) {
@@ -57,6 +58,33 @@
                 try RecordTable.create(in: connection)
                 try finish(connection)
                 return ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
+            }
+        }
+
+        /// Runs `body` on a deep stack, and closes the connection.
+        private static func use(_ connection: Connection, _ body: (Connection, RawConnection) throws -> Void) throws {
+            let raw = RawConnection(borrowing: connection.handle)
+            defer {
+                raw.close()
+                connection.close()
+            }
+            try DeepStack().run { try body(connection, raw) }
+        }
+
+        private static func copyPages(of source: RawConnection, to path: String) throws {
+            let file = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+            guard file >= 0 else { throw StorageError(cannot: "create", path) }
+            Glibc.close(file)
+            try withStorageErrors(at: path) {
+                let target = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
+                defer { target.close() }
+                try target.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")
+                let backup = sqlite3_backup_init(target.handle, "main", source.handle, "main")
+                let code = backup == nil ? SQLITE_ERROR : sqlite3_backup_step(backup, -1)
+                sqlite3_backup_finish(backup)
+                guard code == SQLITE_DONE else {
+                    throw SQLiteFailure(code: code, message: String(cString: sqlite3_errstr(code)), of: target.handle)
+                }
             }
         }
 

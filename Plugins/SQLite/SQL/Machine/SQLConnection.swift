@@ -552,7 +552,9 @@
                 return StorageError(.misuse, "this SQLite lacks the module \(module): use one that is built with it")
             }
             let reason = rules.reason(behind: failure.description, droppedModules: droppedModules)
-            return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description)
+            let mayBeText = call.findings.changesSchema && failure.description.hasPrefix("no such column")
+            let advice = mayBeText ? "; if that is a text, write it in single quotes" : ""
+            return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description + advice)
         }
 
         /// Runs a command's statements, and returns errors in the form that `ReplicatedDatabase` expects.
