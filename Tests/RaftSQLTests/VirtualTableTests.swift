@@ -45,6 +45,18 @@
                 ("CREATE TABLE x_content (a); CREATE VIRTUAL TABLE x USING fts5(a, content = '')", "belongs to"),
                 ("CREATE VIRTUAL TABLE temp.x USING fts5(a)", "temporary"),
                 ("SELECT rank FROM f('a')", "only in a query"), ("SELECT bm25(f) FROM f('a')", "only in a query"),
+                ("INSERT INTO doc (body) SELECT f FROM f", "only before MATCH"),
+                ("UPDATE f SET b = F WHERE f MATCH 'a'", "only before MATCH"),
+                (
+                    "CREATE TRIGGER x AFTER DELETE ON doc BEGIN SELECT 1 FROM f WHERE f > 5; END; DELETE FROM doc",
+                    "MATCH"
+                ),
+                ("CREATE VIRTUAL TABLE x USING fts5(a, tok = 'porter trigram case_sensitive')", "has no value"),
+                (
+                    "CREATE VIEW v AS SELECT a FROM x; CREATE VIRTUAL TABLE x USING fts5(a, content = v)",
+                    "must not come"
+                ),
+                ("CREATE VIRTUAL TABLE x USING fts5(a, content = y); ALTER TABLE f RENAME TO y", "must not come"),
                 ("PRAGMA data_version", "only in a query"), ("SELECT * FROM pragma_data_version", "with a query"),
                 ("INSERT INTO e (e, rowid, body) VALUES ('delete', 1, 'never added')", "malformed"),
             ])
@@ -52,6 +64,27 @@
             let bench = try Bench(Self.schema)
             #expect(try bench.reason(sql).contains(reason))
             try bench.execute("INSERT INTO f VALUES ('a', 'b'); INSERT INTO r VALUES (1, 0, 1, '')")
+        }
+
+        @Test("MATCH works in commands, also beside another virtual table")
+        func matching() throws {
+            let bench = try Bench(Self.schema + "; INSERT INTO f VALUES ('a', 'b')")
+            #expect(try bench.execute("UPDATE f SET b = 'c' WHERE f MATCH 'a'")[0].changes == 1)
+            let join: SQLStatement = #"; SELECT j.type FROM json_each('["c"]') j, f WHERE f MATCH j.value"#
+            #expect(try bench.execute(join)[0].rows == [["text"]])
+        }
+
+        @Test("A write during a read of the vocabulary, and one over the limit after R-Tree, do not halt the member")
+        func endedStatements() throws {
+            let bench = try Bench(Self.schema + "; INSERT INTO r VALUES (1, 2, 3, '')") {
+                $0.limits.writtenBytes = 20_000
+            }
+            try bench.execute("INSERT INTO f (f, rank) VALUES ('hashsize', 32); INSERT INTO f (a) VALUES ('x abc abc')")
+            _ = try bench.reason("INSERT INTO f (a) SELECT term FROM words LIMIT 20")
+            try bench.execute("CREATE TABLE plain (a)")
+            let large = "INSERT INTO r VALUES (2, 2, 3, ''); INSERT INTO plain VALUES (zeroblob(20000))"
+            #expect(try bench.reason(large).contains("writes more than"))
+            try bench.execute("INSERT INTO plain VALUES (1)")
         }
 
         @Test("The steps of a module's own statements do not add up from one command to the next")
@@ -131,7 +164,7 @@
                 "DELETE FROM doc WHERE id % 50 = \(id)", "REPLACE INTO r VALUES (\(id), \(id) / 7.0, \(id), \(text))",
                 "\(many) INSERT INTO r (x0, x1) SELECT abs(random() % 90), 90 + i FROM n",
                 "DELETE FROM r WHERE x0 BETWEEN \(id) AND \(id + 3)", "UPDATE r SET x1 = x1 + 1 WHERE id = \(id)",
-                "SELECT rowid, highlight(f, 0, '<', '>') FROM f('\(word)') LIMIT 2",
+                "SELECT rowid, a FROM f('\(word)') LIMIT 2",
                 "SELECT id FROM r WHERE x0 > \(id) LIMIT 3",
                 "SELECT count(*) FROM e('\(word) w')", "SELECT * FROM words WHERE term = '\(word)'",
                 "SELECT changes(), total_changes(), last_insert_rowid(), (SELECT sum(length(block)) FROM f_data)",

@@ -60,6 +60,14 @@
 
         public var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
 
+        /// All compiled statements of the connection, also those of virtual tables.
+        var statementHandles: some Sequence<OpaquePointer> {
+            sequence(state: nil) { [handle] (last: inout OpaquePointer?) -> OpaquePointer? in
+                last = sqlite3_next_stmt(handle, last)
+                return last
+            }
+        }
+
         /// Runs statements that are needed once, and ignores their rows.
         public func execute(_ sql: String) throws {
             guard sqlite3_exec(handle, sql, nil, nil, nil) == SQLITE_OK else { throw SQLiteFailure(lastOf: handle) }

@@ -33,9 +33,11 @@
                 .contains(code & 0xff) || isFromVirtualTable
         }
 
-        /// Whether a virtual table has refused a statement: R-Tree a write during a read of the same table, or FTS5 a
-        /// row that does not match its index. Their codes would otherwise mean a lock or a damaged file.
-        private var isFromVirtualTable: Bool { code == SQLITE_LOCKED | 2 << 8 || code == SQLITE_CORRUPT | 1 << 8 }
+        /// Whether a virtual table has refused a statement: a write during a read of the same table, or a row that does
+        /// not match the index of FTS5. These codes would otherwise mean a lock or a damaged file.
+        private var isFromVirtualTable: Bool {
+            [SQLITE_ABORT, SQLITE_LOCKED | 2 << 8, SQLITE_CORRUPT | 1 << 8].contains(code)
+        }
 
         /// Whether the error comes from this node's disk or memory.
         var isLocal: Bool {

@@ -37,6 +37,7 @@
             var progressCalls = 0
             /// Whether a statement has stored a schema that SQLite cannot read.
             var brokeSchema = false
+            var wasInterrupted = false
             var deadline: ContinuousClock.Instant?
         }
 
@@ -263,6 +264,7 @@
             try expansion.check(outline, on: raw)
             call.findings.isPragma = outline.begins(with: "pragma")
             try checkNames(of: outline, in: text)
+            if outline.begins(with: "create", "virtual") { try VirtualTables.checkTokenizer(in: outline, text) }
             guard let (prepared, tail) = try compile(text) else { return nil }
             guard tail - text <= outline.length else { throw SQLError(.invalid, "a semicolon is in the wrong place") }
             text = tail
@@ -273,6 +275,9 @@
                 sqlite3_stmt_readonly(prepared.handle) == 0 || call.findings.changesSchema
             {
                 throw SQLError(.notReadOnly, StatementRules.queryWrites)
+            }
+            if !call.findings.hiddenColumns.isEmpty {
+                try VirtualTables.checkHiddenColumns(of: call.findings.hiddenColumns, in: prepared.handle, on: raw)
             }
             // A cached statement would take some steps before it notices that the schema has changed.
             if call.findings.changesSchema { forgetSchema() }
@@ -360,6 +365,7 @@
             isGuarding = true
             defer {
                 prepared.reset()
+                if call.wasInterrupted { finishInterrupt(with: prepared) }
                 isGuarding = false
             }
             guard try prepared.bind(&positional, named) else { throw lastError() }
@@ -460,7 +466,18 @@
             let limit = limits.writtenBytes * call.limitFactor
             guard call.writtenBytes > limit else { return }
             stop(SQLError(.limit, "the command writes more than \(limit) bytes: \(Self.limitAdvice)"))
+            call.wasInterrupted = true
             sqlite3_interrupt(handle)
+        }
+
+        /// Lets an interrupt take effect that a statement has not noticed before its end.
+        ///
+        /// R-Tree keeps a statement open, and all later ones would fail until it ends. An interrupted write ends it,
+        /// with the transaction.
+        private func finishInterrupt(with prepared: PreparedStatement) {
+            guard raw.statementHandles.contains(where: { sqlite3_stmt_busy($0) != 0 }) else { return }
+            sqlite3_step(prepared.handle)
+            prepared.reset()
         }
 
         /// Throws a temporary error if an allocation may have failed. Some failures are silent, as in `json_valid`.

@@ -22,12 +22,12 @@
             jsonb_insert jsonb_object jsonb_patch jsonb_remove jsonb_replace jsonb_set \
             current_date current_time current_timestamp date datetime julianday strftime time timediff unixepoch \
             random randomblob changes last_insert_rowid total_changes \
-            highlight match snippet
+            match
             """)
         /// Functions that use the C library, whose last digits differ between hosts.
         private static let roundingFunctions = words(
             "acos acosh asin asinh atan atan2 atanh bm25 cos cosh exp ln log log10 log2 pow power sin sinh tan tanh")
-        private static let queryFunctions = words("rtreecheck sqlite_version")
+        private static let queryFunctions = words("highlight rtreecheck snippet sqlite_version")
         /// Pragmas for the numbers that the file has for its user. Commands may set them.
         private static let userPragmas = words("application_id user_version")
         private static let pragmas = words("foreign_key_list index_info index_list index_xinfo")
@@ -88,6 +88,8 @@
             var createdTable: String?
             var dropsTable = false
             var createsVirtualTable = false
+            /// The virtual tables whose column with their own name the statement names.
+            var hiddenColumns: Set<String> = []
             var selects = false
             var usesPragma = false
             /// Whether the statement itself is a pragma. Other statements may run one through a virtual table.
@@ -125,6 +127,9 @@
                 // are shown as NULL.
                 if isQuery, names == ("sqlite_master", "rootpage") || names == (RecordTable.name, "value") {
                     return SQLITE_IGNORE
+                }
+                if !isQuery, virtual.contains(names.first), virtual.contains(names.second) {
+                    found.hiddenColumns.insert(names.first)
                 }
                 guard !isQuery, names.second == "rank", virtual.contains(names.first) else { return SQLITE_OK }
                 reason = "rank is allowed only in a query, because hosts round its result differently"
@@ -186,7 +191,8 @@
         /// Returns the reason why statements must not call a function; nil if they may.
         func obstacle(toFunction name: String) -> String? {
             let name = name.lowercased()
-            if Self.functions.contains(name) || isQuery && Self.queryFunctions.contains(name) { return nil }
+            if Self.functions.contains(name) { return nil }
+            if Self.queryFunctions.contains(name) { return isQuery ? nil : "\(name)() is allowed only in a query" }
             guard Self.roundingFunctions.contains(name) else {
                 return "the function \(name)() is not allowed, because it is not known to be the same on every member"
             }
