@@ -177,6 +177,12 @@
             for sql: SQLStatement in ["SELECT json_valid('[]')", "SELECT json('[')"] {
                 #expect(throws: StorageError.self) { try bench.execute(sql) }
             }
+            // The node tries the same entry again. In the end the command is the cause of the halt.
+            let errors = (0..<9).map { _ in
+                #expect(throws: (any Error).self) { try bench.machine.apply(SQLBatch(["SELECT 1"])) }
+            }
+            #expect(errors.map { $0 is StorageError } == Array(repeating: true, count: 8) + [false])
+            #expect(!(errors[8] is CommandRefused))
         }
 
         @Test("A command cannot see the random names of repeated columns")

@@ -47,6 +47,8 @@
         private let database: ReplicatedDatabase<SQLConnection>
         private let options: Options
         private var index = LogIndex.zero
+        /// The last command that lacked memory, and how often it did.
+        private var attempts = (index: LogIndex.zero, count: 0)
 
         /// Creates the state machine. The node opens or creates the database when it starts.
         /// - Parameters:
@@ -83,9 +85,23 @@
             guard !options.refusedEntries.contains(index) else {
                 throw CommandRefused(SQLError(.notAllowed, "an operator has refused this entry of the log"))
             }
-            return try database.runCommand(at: index, wallClock: .milliseconds(command.time)) {
-                try $0.execute(command.statements)
+            do {
+                return try database.runCommand(at: index, wallClock: .milliseconds(command.time)) {
+                    try $0.execute(command.statements)
+                }
+            } catch let error as StorageError where error.message == SQLConnection.noMemoryForCommand.message {
+                throw errorAfterLackOfMemory(error)
             }
+        }
+
+        /// Returns a temporary error while queries may have the memory. Then the command counts as the cause, so that
+        /// the status can say how to refuse it.
+        private func errorAfterLackOfMemory(_ error: StorageError) -> any Error {
+            struct CommandNeedsMemory: Error, CustomStringConvertible { let description: String }
+            attempts = (index, attempts.index == index ? attempts.count + 1 : 1)
+            let isMostlyFree = sqlite3_memory_used() < (options.maximumMemory ?? .max) / 4
+            guard attempts.count >= (isMostlyFree ? 10 : 60) else { return error }
+            return CommandNeedsMemory(description: "the command needs more memory than SQLite may use")
         }
 
         public func commit(_ changes: [StateRecord]) throws { try database.commit(changes) }

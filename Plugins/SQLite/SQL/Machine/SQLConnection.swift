@@ -533,7 +533,7 @@
 
         private static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
 
-        private static var noMemoryForCommand: StorageError {
+        static var noMemoryForCommand: StorageError {
             StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
         }
 
