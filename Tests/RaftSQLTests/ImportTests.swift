@@ -30,7 +30,8 @@
         func importing() throws {
             let bench = try imported(
                 """
-                PRAGMA page_size = 1024; PRAGMA auto_vacuum = FULL; VACUUM; PRAGMA journal_mode = WAL; PRAGMA user_version = 5;
+                PRAGMA page_size = 1024; PRAGMA auto_vacuum = FULL; VACUUM; PRAGMA journal_mode = WAL;
+                PRAGMA user_version = 5;
                 CREATE TABLE t (a DEFAULT 'UTC' CHECK (a <> ''), b REFERENCES missing);
                 INSERT INTO t (rowid, a, b) VALUES (40, '_raft', 1);
                 CREATE TABLE n (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO n VALUES (7); DELETE FROM n;

@@ -18,7 +18,8 @@
         private static func rebuild(where condition: String = "1") -> String {
             """
             CREATE TABLE new (id INTEGER PRIMARY KEY, name NOT NULL);
-            INSERT INTO new SELECT * FROM author WHERE \(condition); DROP TABLE author; ALTER TABLE new RENAME TO author;
+            INSERT INTO new SELECT * FROM author WHERE \(condition); DROP TABLE author;
+            ALTER TABLE new RENAME TO author;
             """
         }
 

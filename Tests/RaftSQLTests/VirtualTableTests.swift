@@ -12,7 +12,8 @@
         private static let schema = """
             CREATE VIRTUAL TABLE IF NOT EXISTS f USING fts5(a, b, prefix = '2');
             CREATE TABLE IF NOT EXISTS doc (id INTEGER PRIMARY KEY, body UNIQUE);
-            CREATE VIRTUAL TABLE IF NOT EXISTS e USING fts5(body, content = doc, content_rowid = id, tokenize = trigram);
+            CREATE VIRTUAL TABLE IF NOT EXISTS e USING fts5(
+                body, content = doc, content_rowid = id, tokenize = trigram);
             CREATE TRIGGER IF NOT EXISTS added AFTER INSERT ON doc BEGIN
                 INSERT INTO e (rowid, body) VALUES (new.id, new.body); END;
             CREATE TRIGGER IF NOT EXISTS removed AFTER DELETE ON doc BEGIN
@@ -25,7 +26,8 @@
         func search() throws {
             let bench = try Bench(Self.schema)
             try bench.execute(
-                "INSERT INTO f VALUES ('raft log', ''), ('log log', ''); INSERT INTO r VALUES (1, 0, 2, 'a'), (2, 5, 6, 'b')"
+                "INSERT INTO f VALUES ('raft log', ''), ('log log', '')",
+                "INSERT INTO r VALUES (1, 0, 2, 'a'), (2, 5, 6, 'b')"
             )
             try bench.restart()
             let best: SQLStatement = "SELECT highlight(f, 0, '<', '>') FROM f WHERE f MATCH 'log' ORDER BY rank LIMIT 1"

@@ -25,7 +25,8 @@
             try String.fetchAll(
                 self,
                 sql: """
-                    WITH own AS (SELECT * FROM main.sqlite_master WHERE name NOT GLOB 'sqlite_*' AND name NOT GLOB '_raft*')
+                    WITH own AS (SELECT * FROM main.sqlite_master
+                        WHERE name NOT GLOB 'sqlite_*' AND name NOT GLOB '_raft*')
                     SELECT lower(type || ' ' || name) FROM own
                     UNION SELECT lower('column ' || own.name || '.' || c.name) FROM own, pragma_table_xinfo(own.name) c
                     WHERE own.type = 'table' ORDER BY 1

@@ -21,7 +21,7 @@
 
         /// Writes a snapshot as an ordinary database file, which `sqlite3` can open.
         ///
-        /// Nothing remains in it of the framework's records, or of deleted rows. The number of the last migration stays.
+        /// Nothing remains in it of the framework's records, or of deleted rows. The last migration stays known.
         /// - Parameters:
         ///   - source: The bytes that the state machine has written.
         ///   - path: The file to create. It must not exist.

@@ -29,7 +29,8 @@
 
         private static let hidingTables = """
             SELECT name FROM sqlite_master WHERE type IN ('table', 'view')
-            AND (lower(name) IN ('\(jsonTables.joined(separator: "', '"))') OR lower(name) GLOB 'pragma_*') ORDER BY name
+            AND (lower(name) IN ('\(jsonTables.joined(separator: "', '"))') OR lower(name) GLOB 'pragma_*')
+            ORDER BY name
             """
 
         /// Makes the virtual tables forget what they have in memory, as a restart does.
