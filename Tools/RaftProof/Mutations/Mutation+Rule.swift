@@ -124,7 +124,7 @@
 
         /// Whether a property must detect the broken rule, and not only a test that restates the rule (see the start of
         /// the rules page). These are the rules about votes, log, commit, snapshots, membership, reads, transfers,
-        /// disks and witnesses.
-        package var isSafety: Bool { "VLCSMRTDX".contains(rule.prefix(1)) }
+        /// disks and witnesses. R8 is left out: it limits stale reads, whose answers may have any age.
+        package var isSafety: Bool { "VLCSMRTDX".contains(rule.prefix(1)) && rule != "R8" }
     }
 #endif
