@@ -1,105 +1,105 @@
 #if Etcd
-    import NIOCore
-    import RaftCore
-    import RaftDaemon
-    import RaftKeyValue
-    import RaftMembership
-    import RaftTracing
-    import Synchronization
+import NIOCore
+import RaftCore
+import RaftDaemon
+import RaftKeyValue
+import RaftMembership
+import RaftTracing
+import Synchronization
 
-    /// The gateway that speaks etcd's API.
-    ///
-    /// All its state is in an ``EtcdServer`` on the event loop of the connections, so a call needs no lock and no task.
-    final class EtcdGateway: Gateway {
-        struct Options: Sendable {
-            var maximumRequestBytes = 3 << 19
-            var progressInterval = Duration.seconds(600)
-            /// The addresses that MemberList has for this node.
-            var clientURLs: [String] = []
-            var limits = Limits()
-            var tracer = RaftTracer.silent
+/// The gateway that speaks etcd's API.
+///
+/// All its state is in an ``EtcdServer`` on the event loop of the connections, so a call needs no lock and no task.
+final class EtcdGateway: Gateway {
+    struct Options: Sendable {
+        var maximumRequestBytes = 3 << 19
+        var progressInterval = Duration.seconds(600)
+        /// The addresses that MemberList has for this node.
+        var clientURLs: [String] = []
+        var limits = Limits()
+        var tracer = RaftTracer.silent
+    }
+
+    /// The release of etcd whose API this is. Clients parse it, and choose their calls by it.
+    static var version: String { "3.6.0" }
+
+    private let node: any RaftNode<KeyValueMachine>
+    private let options: Options
+    /// A server for each event loop. A daemon gives a gateway one.
+    private let servers = Mutex<[NIOLoopBound<EtcdServer>]>([])
+
+    init(_ node: any RaftNode<KeyValueMachine>, _ options: Options = Options()) {
+        self.node = node
+        self.options = options
+    }
+
+    var applicationProtocols: [String] { ["h2", "http/1.1"] }
+
+    func configure(_ channel: any Channel, for client: GatewayClient) throws {
+        let loop = channel.eventLoop
+        let server = servers.withLock { servers in
+            if let known = servers.first(where: { $0.eventLoop === loop }) { return known }
+            servers.append(NIOLoopBound(EtcdServer(node, options, on: loop), eventLoop: loop))
+            return servers[servers.count - 1]
         }
+        try server.value.accept(channel, as: client.role)
+    }
 
-        /// The release of etcd whose API this is. Clients parse it, and choose their calls by it.
-        static var version: String { "3.6.0" }
-
-        private let node: any RaftNode<KeyValueMachine>
-        private let options: Options
-        /// A server for each event loop. A daemon gives a gateway one.
-        private let servers = Mutex<[NIOLoopBound<EtcdServer>]>([])
-
-        init(_ node: any RaftNode<KeyValueMachine>, _ options: Options = Options()) {
-            self.node = node
-            self.options = options
-        }
-
-        var applicationProtocols: [String] { ["h2", "http/1.1"] }
-
-        func configure(_ channel: any Channel, for client: GatewayClient) throws {
-            let loop = channel.eventLoop
-            let server = servers.withLock { servers in
-                if let known = servers.first(where: { $0.eventLoop === loop }) { return known }
-                servers.append(NIOLoopBound(EtcdServer(node, options, on: loop), eventLoop: loop))
-                return servers[servers.count - 1]
-            }
-            try server.value.accept(channel, as: client.role)
-        }
-
-        /// Keeps this node's addresses in the store, until the task is cancelled.
-        func run() async {
-            defer { for server in servers.withLock({ $0 }) { server.eventLoop.execute { server.value.stop() } } }
-            var hasWarned = false
-            for await leadership in node.leadership where leadership.leader != nil {
-                for attempt in 1... {
-                    do {
-                        try await publishAddresses()
-                        break
-                    } catch {
-                        if attempt == 10, !hasWarned {
-                            options.tracer.event(
-                                .addressesUnpublished, "gateway etcd cannot publish its addresses yet: \(error)")
-                            hasWarned = true
-                        }
-                        guard (try? await Task.sleep(for: .milliseconds(min(100 * attempt, 5000)))) != nil else {
-                            return
-                        }
+    /// Keeps this node's addresses in the store, until the task is cancelled.
+    func run() async {
+        defer { for server in servers.withLock({ $0 }) { server.eventLoop.execute { server.value.stop() } } }
+        var hasWarned = false
+        for await leadership in node.leadership where leadership.leader != nil {
+            for attempt in 1... {
+                do {
+                    try await publishAddresses()
+                    break
+                } catch {
+                    if attempt == 10, !hasWarned {
+                        options.tracer.event(
+                            .addressesUnpublished, "gateway etcd cannot publish its addresses yet: \(error)")
+                        hasWarned = true
+                    }
+                    guard (try? await Task.sleep(for: .milliseconds(min(100 * attempt, 5000)))) != nil else {
+                        return
                     }
                 }
             }
         }
+    }
 
-        /// Publishes this node's addresses if they have changed, and removes those of former members.
-        private func publishAddresses() async throws {
-            guard await !node.status().isWitness else { return }
-            let published = try await node.read { $0.gateways }
-            // Read after the addresses, so that it knows every member that has published one of them.
-            let status = await node.status()
-            var changes = published.filter { status.membership.kind(of: $0.node) == nil }
-            for index in changes.indices { changes[index].addresses = [] }
-            if published.first(where: { $0.node == status.node })?.addresses ?? [] != options.clientURLs {
-                changes.append(GatewayAddresses(node: status.node, addresses: options.clientURLs))
-            }
-            for change in changes { _ = try await node.propose(.publish(change)) }
+    /// Publishes this node's addresses if they have changed, and removes those of former members.
+    private func publishAddresses() async throws {
+        guard await !node.status().isWitness else { return }
+        let published = try await node.read { $0.gateways }
+        // Read after the addresses, so that it knows every member that has published one of them.
+        let status = await node.status()
+        var changes = published.filter { status.membership.kind(of: $0.node) == nil }
+        for index in changes.indices { changes[index].addresses = [] }
+        if published.first(where: { $0.node == status.node })?.addresses ?? [] != options.clientURLs {
+            changes.append(GatewayAddresses(node: status.node, addresses: options.clientURLs))
         }
+        for change in changes { _ = try await node.propose(.publish(change)) }
     }
+}
 
-    extension EventKind {
-        fileprivate static var addressesUnpublished: EventKind {
-            EventKind(
-                "etcd.addresses.unpublished", id: "eface3b86dff45619373f6f412ef8f8a", level: .warning, fields: "",
-                "MemberList of other nodes may lack this node's addresses. The gateway goes on trying to publish them.")
-        }
+extension EventKind {
+    fileprivate static var addressesUnpublished: EventKind {
+        EventKind(
+            "etcd.addresses.unpublished", id: "eface3b86dff45619373f6f412ef8f8a", level: .warning, fields: "",
+            "MemberList of other nodes may lack this node's addresses. The gateway goes on trying to publish them.")
     }
+}
 
-    extension RaftStatus {
-        var isWitness: Bool { membership.members.contains { $0.member.id == node && $0.isWitness } }
-    }
+extension RaftStatus {
+    var isWitness: Bool { membership.members.contains { $0.member.id == node && $0.isWitness } }
+}
 
-    extension RaftAddress {
-        /// Returns the address as etcd's clients write it.
-        func url(usingTLS: Bool) -> String {
-            guard let host, let port else { return "unix://\(path ?? "")" }
-            return "\(usingTLS ? "https" : "http")://\(host.contains(":") ? "[\(host)]" : host):\(port)"
-        }
+extension RaftAddress {
+    /// Returns the address as etcd's clients write it.
+    func url(usingTLS: Bool) -> String {
+        guard let host, let port else { return "unix://\(path ?? "")" }
+        return "\(usingTLS ? "https" : "http")://\(host.contains(":") ? "[\(host)]" : host):\(port)"
     }
+}
 #endif

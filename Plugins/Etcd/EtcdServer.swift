@@ -1,130 +1,130 @@
 #if Etcd
-    import NIOCore
-    import RaftCore
-    import RaftKeyValue
+import NIOCore
+import RaftCore
+import RaftKeyValue
 
-    /// The state of the gateway on its event loop: the connections, and what they share.
-    ///
-    /// The files in `Services` extend it with the calls. They keep no state here.
-    final class EtcdServer {
-        let options: EtcdGateway.Options
-        let loop: any EventLoop
-        let node: LoopNode
-        let batches: Batches
-        let worker: Worker
-        let watches: WatchHub
+/// The state of the gateway on its event loop: the connections, and what they share.
+///
+/// The files in `Services` extend it with the calls. They keep no state here.
+final class EtcdServer {
+    let options: EtcdGateway.Options
+    let loop: any EventLoop
+    let node: LoopNode
+    let batches: Batches
+    let worker: Worker
+    let watches: WatchHub
 
-        /// The sums over all connections.
-        var openCalls = 0
-        var requestBytes = RequestBytes()
-        private(set) var unsentBytes = 0
+    /// The sums over all connections.
+    var openCalls = 0
+    var requestBytes = RequestBytes()
+    private(set) var unsentBytes = 0
 
-        private var connections: [ObjectIdentifier: Connection] = [:]
-        /// The connections that have something to write at the end of this turn of the event loop.
-        private var changed: [Connection] = []
-        private var isTicking = false
+    private var connections: [ObjectIdentifier: Connection] = [:]
+    /// The connections that have something to write at the end of this turn of the event loop.
+    private var changed: [Connection] = []
+    private var isTicking = false
 
-        init(_ node: any RaftNode<KeyValueMachine>, _ options: EtcdGateway.Options, on loop: any EventLoop) {
-            self.options = options
-            self.loop = loop
-            self.node = LoopNode(node, on: loop)
-            batches = Batches(self.node, options.limits)
-            worker = Worker(self.node)
-            watches = WatchHub(self.node, options.limits)
-            self.node.followLeadership { [batches] in batches.repeatNow() }
+    init(_ node: any RaftNode<KeyValueMachine>, _ options: EtcdGateway.Options, on loop: any EventLoop) {
+        self.options = options
+        self.loop = loop
+        self.node = LoopNode(node, on: loop)
+        batches = Batches(self.node, options.limits)
+        worker = Worker(self.node)
+        watches = WatchHub(self.node, options.limits)
+        self.node.followLeadership { [batches] in batches.repeatNow() }
+    }
+
+    func stop() { node.stop() }
+
+    // MARK: Connections
+
+    func accept(_ channel: any Channel, as role: ClientRole) throws {
+        let connection = Connection(channel, role: role, in: self)
+        try connection.start()
+        let id = ObjectIdentifier(connection)
+        connections[id] = connection
+        channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
+            connections.removeValue(forKey: id)?.closed()
         }
+        scheduleTick()
+    }
 
-        func stop() { node.stop() }
-
-        // MARK: Connections
-
-        func accept(_ channel: any Channel, as role: ClientRole) throws {
-            let connection = Connection(channel, role: role, in: self)
-            try connection.start()
-            let id = ObjectIdentifier(connection)
-            connections[id] = connection
-            channel.closeFuture.assumeIsolated().whenComplete { [self] _ in
-                connections.removeValue(forKey: id)?.closed()
-            }
-            scheduleTick()
-        }
-
-        /// Flushes a connection at the end of this turn, so that all its replies take one system call.
-        func flushSoon(_ connection: Connection) {
-            changed.append(connection)
-            guard changed.count == 1 else { return }
-            loop.assumeIsolated().execute { [self] in
-                for connection in exchange(&changed, with: []) { connection.flush() }
-            }
-        }
-
-        var hasRoom: Bool { unsentBytes < options.limits.unsentBytes }
-
-        func addUnsent(_ bytes: Int) {
-            let hadRoom = hasRoom
-            unsentBytes += bytes
-            if hasRoom, !hadRoom { for connection in connections.values { connection.resumeAll() } }
-        }
-
-        /// One timer checks all timeouts, so that a call needs none of its own.
-        private func scheduleTick() {
-            guard !isTicking, !connections.isEmpty else { return }
-            isTicking = true
-            loop.assumeIsolated().scheduleTask(in: min(.seconds(1), TimeAmount(options.progressInterval))) { [self] in
-                isTicking = false
-                let now = loop.now
-                for connection in connections.values { connection.tick(at: now) }
-                scheduleTick()
-            }
-        }
-
-        // MARK: Calls
-
-        /// Checks a new call, and gives it its handler if its requests are a stream.
-        func open(_ call: Call) throws {
-            // A call takes about this much memory.
-            let limit = Limits.share(
-                of: options.limits.calls, holding: 2048 * (call.connection.calls.count - 1), adding: 0)
-            guard openCalls <= limit else { throw EtcdError.tooManyRequests }
-            try call.require(call.method.role)
-            // Clients do not resume a watch after this error, so one that comes back after a restart may wait a little.
-            let mayWait = call.method == .watch && !node.hasLostLeader(at: loop.now)
-            if call.requiresLeader, node.isKnown, !node.hasLeader, !mayWait { throw EtcdError.noLeader }
-            switch call.method {
-            case .watch: call.handler = WatchStream(call, in: self)
-            case .keepAlive: call.handler = KeepAliveStream(call, in: self)
-            default: break
-            }
-        }
-
-        /// Serves a call that has one request.
-        func serve(_ call: Call, _ bytes: [UInt8]) throws {
-            switch call.method {
-            case .range: try range(try call.decode(bytes), for: call)
-            case .put: try put(try call.decode(bytes), for: call)
-            case .delete: try delete(try call.decode(bytes), for: call)
-            case .txn: try transact(try call.decode(bytes), for: call)
-            case .compact: change(.compact(try call.decode(bytes, as: PBAtRevision.self).revision), for: call)
-            case .grant: grant(try call.decode(bytes), for: call)
-            case .revoke: change(.revoke(LeaseID(rawValue: try call.decode(bytes, as: PBLease.self).id)), for: call)
-            case .timeToLive: describeLease(try call.decode(bytes), for: call)
-            case .leases: listLeases(for: call)
-            case .lock, .campaign: try Candidacy(try call.decode(bytes), for: call, in: self).start()
-            case .unlock: try unlock(try call.decode(bytes), for: call)
-            case .proclaim, .resign: try actAsLeader(try call.decode(bytes), for: call)
-            case .leader: findLeader(try call.decode(bytes), for: call)
-            case .observe: ElectionObserver(try call.decode(bytes), for: call, in: self).start()
-            case .memberList: listMembers(try call.decode(bytes), for: call)
-            case .status: reportStatus(for: call)
-            case .alarm: try listAlarms(try call.decode(bytes), for: call)
-            case .defragment, .authStatus: replyWithHeader(to: call)
-            case .hash: hash(try call.decode(bytes), for: call)
-            case .snapshot: SnapshotStream(call, in: self).start()
-            case .moveLeader: moveLeader(try call.decode(bytes), for: call)
-            case .authenticate: throw EtcdError.etcd(.failedPrecondition, "authentication is not enabled")
-            case .version, .health, .localHealth, .live, .ready: showPage(for: call)
-            case .watch, .keepAlive: preconditionFailure("the handler of a stream takes its requests")
-            }
+    /// Flushes a connection at the end of this turn, so that all its replies take one system call.
+    func flushSoon(_ connection: Connection) {
+        changed.append(connection)
+        guard changed.count == 1 else { return }
+        loop.assumeIsolated().execute { [self] in
+            for connection in exchange(&changed, with: []) { connection.flush() }
         }
     }
+
+    var hasRoom: Bool { unsentBytes < options.limits.unsentBytes }
+
+    func addUnsent(_ bytes: Int) {
+        let hadRoom = hasRoom
+        unsentBytes += bytes
+        if hasRoom, !hadRoom { for connection in connections.values { connection.resumeAll() } }
+    }
+
+    /// One timer checks all timeouts, so that a call needs none of its own.
+    private func scheduleTick() {
+        guard !isTicking, !connections.isEmpty else { return }
+        isTicking = true
+        loop.assumeIsolated().scheduleTask(in: min(.seconds(1), TimeAmount(options.progressInterval))) { [self] in
+            isTicking = false
+            let now = loop.now
+            for connection in connections.values { connection.tick(at: now) }
+            scheduleTick()
+        }
+    }
+
+    // MARK: Calls
+
+    /// Checks a new call, and gives it its handler if its requests are a stream.
+    func open(_ call: Call) throws {
+        // A call takes about this much memory.
+        let limit = Limits.share(
+            of: options.limits.calls, holding: 2048 * (call.connection.calls.count - 1), adding: 0)
+        guard openCalls <= limit else { throw EtcdError.tooManyRequests }
+        try call.require(call.method.role)
+        // Clients do not resume a watch after this error, so one that comes back after a restart may wait a little.
+        let mayWait = call.method == .watch && !node.hasLostLeader(at: loop.now)
+        if call.requiresLeader, node.isKnown, !node.hasLeader, !mayWait { throw EtcdError.noLeader }
+        switch call.method {
+        case .watch: call.handler = WatchStream(call, in: self)
+        case .keepAlive: call.handler = KeepAliveStream(call, in: self)
+        default: break
+        }
+    }
+
+    /// Serves a call that has one request.
+    func serve(_ call: Call, _ bytes: [UInt8]) throws {
+        switch call.method {
+        case .range: try range(try call.decode(bytes), for: call)
+        case .put: try put(try call.decode(bytes), for: call)
+        case .delete: try delete(try call.decode(bytes), for: call)
+        case .txn: try transact(try call.decode(bytes), for: call)
+        case .compact: change(.compact(try call.decode(bytes, as: PBAtRevision.self).revision), for: call)
+        case .grant: grant(try call.decode(bytes), for: call)
+        case .revoke: change(.revoke(LeaseID(rawValue: try call.decode(bytes, as: PBLease.self).id)), for: call)
+        case .timeToLive: describeLease(try call.decode(bytes), for: call)
+        case .leases: listLeases(for: call)
+        case .lock, .campaign: try Candidacy(try call.decode(bytes), for: call, in: self).start()
+        case .unlock: try unlock(try call.decode(bytes), for: call)
+        case .proclaim, .resign: try actAsLeader(try call.decode(bytes), for: call)
+        case .leader: findLeader(try call.decode(bytes), for: call)
+        case .observe: ElectionObserver(try call.decode(bytes), for: call, in: self).start()
+        case .memberList: listMembers(try call.decode(bytes), for: call)
+        case .status: reportStatus(for: call)
+        case .alarm: try listAlarms(try call.decode(bytes), for: call)
+        case .defragment, .authStatus: replyWithHeader(to: call)
+        case .hash: hash(try call.decode(bytes), for: call)
+        case .snapshot: SnapshotStream(call, in: self).start()
+        case .moveLeader: moveLeader(try call.decode(bytes), for: call)
+        case .authenticate: throw EtcdError.etcd(.failedPrecondition, "authentication is not enabled")
+        case .version, .health, .localHealth, .live, .ready: showPage(for: call)
+        case .watch, .keepAlive: preconditionFailure("the handler of a stream takes its requests")
+        }
+    }
+}
 #endif

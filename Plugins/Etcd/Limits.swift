@@ -1,59 +1,59 @@
 #if Etcd
-    import NIOCore
+import NIOCore
 
-    /// The bounds on what clients can make the gateway hold. The README explains what happens at each.
-    struct Limits: Sendable {
-        /// The number of open calls of one connection, and of all connections.
-        var callsOfConnection = 4096
-        var calls = 80_000
-        /// The memory of commands that are incomplete or wait for their output, also after their client has left.
-        var commandBytes = 160 << 20
-        /// The memory of other requests that wait: for the node, for the worker, or in their stream.
-        var readBytes = 48 << 20
-        /// The weight of the commands that are at the node: see ``CommandWindow``.
-        var commandWeight = 128 << 20
-        /// The size of unsent replies above which no further ones are made.
-        var unsentBytesOfCall = 64 << 10
-        var unsentBytesOfConnection = 32 << 20
-        var unsentBytes = 128 << 20
-        /// The encoded size of the list in one reply. See ``ReplyRoom``.
-        var replyBytes = 128 << 20
-        /// The size of the events of one revision for one watch.
-        var revisionBytes = 32 << 20
-        /// The memory for watches. Each counts with its span and 512 bytes.
-        var watchBytesOfConnection = 48 << 20
-        var watchBytes = 96 << 20
-        /// The number of requests that a client of HTTP/1 may send before their turn.
-        var pipelinedRequests = 64
+/// The bounds on what clients can make the gateway hold. The README explains what happens at each.
+struct Limits: Sendable {
+    /// The number of open calls of one connection, and of all connections.
+    var callsOfConnection = 4096
+    var calls = 80_000
+    /// The memory of commands that are incomplete or wait for their output, also after their client has left.
+    var commandBytes = 160 << 20
+    /// The memory of other requests that wait: for the node, for the worker, or in their stream.
+    var readBytes = 48 << 20
+    /// The weight of the commands that are at the node: see ``CommandWindow``.
+    var commandWeight = 128 << 20
+    /// The size of unsent replies above which no further ones are made.
+    var unsentBytesOfCall = 64 << 10
+    var unsentBytesOfConnection = 32 << 20
+    var unsentBytes = 128 << 20
+    /// The encoded size of the list in one reply. See ``ReplyRoom``.
+    var replyBytes = 128 << 20
+    /// The size of the events of one revision for one watch.
+    var revisionBytes = 32 << 20
+    /// The memory for watches. Each counts with its span and 512 bytes.
+    var watchBytesOfConnection = 48 << 20
+    var watchBytes = 96 << 20
+    /// The number of requests that a client of HTTP/1 may send before their turn.
+    var pipelinedRequests = 64
 
-        /// The time after which reads, replies and watches let other work of the event loop go first.
-        var turn = TimeAmount.milliseconds(5)
-        /// The time for which a request is repeated if its client names none.
-        var patience = TimeAmount.seconds(7)
-        /// The time in which a request must be complete, and in which a client at its limit must read something.
-        var stall = TimeAmount.seconds(30)
-        /// The time after which an HTTP/1 connection without requests is closed.
-        var idle = TimeAmount.minutes(10)
+    /// The time after which reads, replies and watches let other work of the event loop go first.
+    var turn = TimeAmount.milliseconds(5)
+    /// The time for which a request is repeated if its client names none.
+    var patience = TimeAmount.seconds(7)
+    /// The time in which a request must be complete, and in which a client at its limit must read something.
+    var stall = TimeAmount.seconds(30)
+    /// The time after which an HTTP/1 connection without requests is closed.
+    var idle = TimeAmount.minutes(10)
 
-        /// Returns the part of a common limit that may be filled when a connection asks for more memory.
-        ///
-        /// A third is kept for connections that hold little. Half of that is for single small requests, so that it is
-        /// enough for every connection.
-        static func share(of limit: Int, holding held: Int, adding bytes: Int) -> Int {
-            held + bytes <= 2048 ? limit : held <= 64 << 10 ? limit - limit / 6 : limit - limit / 3
-        }
+    /// Returns the part of a common limit that may be filled when a connection asks for more memory.
+    ///
+    /// A third is kept for connections that hold little. Half of that is for single small requests, so that it is
+    /// enough for every connection.
+    static func share(of limit: Int, holding held: Int, adding bytes: Int) -> Int {
+        held + bytes <= 2048 ? limit : held <= 64 << 10 ? limit - limit / 6 : limit - limit / 3
     }
+}
 
-    /// The memory of waiting requests. Commands and reads are counted apart, so that neither keeps the other out.
-    struct RequestBytes: Equatable {
-        enum Kind { case commands, reads }
+/// The memory of waiting requests. Commands and reads are counted apart, so that neither keeps the other out.
+struct RequestBytes: Equatable {
+    enum Kind { case commands, reads }
 
-        var commands = 0
-        var reads = 0
+    var commands = 0
+    var reads = 0
 
-        subscript(kind: Kind) -> Int {
-            get { kind == .commands ? commands : reads }
-            set { if kind == .commands { commands = newValue } else { reads = newValue } }
-        }
+    subscript(kind: Kind) -> Int {
+        get { kind == .commands ? commands : reads }
+        set { if kind == .commands { commands = newValue } else { reads = newValue } }
     }
+}
 #endif

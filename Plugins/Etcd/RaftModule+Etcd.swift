@@ -16,23 +16,23 @@ extension RaftModule {
                 summary: "The time without events after which a watch with progress_notify is told the revision"),
         ]
         #if Etcd
-            return .gateway("etcd", settings: settings, machine: KeyValueMachine.self) { context, node in
-                var options = EtcdGateway.Options()
-                options.maximumRequestBytes = try context.bytes("maximumRequestBytes")
-                options.progressInterval = try context.duration("progressInterval")
-                options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
-                options.tracer = context.tracer
-                return EtcdGateway(node, options)
-            }
+        return .gateway("etcd", settings: settings, machine: KeyValueMachine.self) { context, node in
+            var options = EtcdGateway.Options()
+            options.maximumRequestBytes = try context.bytes("maximumRequestBytes")
+            options.progressInterval = try context.duration("progressInterval")
+            options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
+            options.tracer = context.tracer
+            return EtcdGateway(node, options)
+        }
         #else
-            @Sendable func refuse(_ context: ModuleContext) throws -> Never {
-                throw context.error(
-                    "listen",
-                    "needs etcd's API, which this \(context.daemon) lacks: build it with --traits default,Etcd")
-            }
-            return .gateway(
-                "etcd", settings: settings, machine: KeyValueMachine.self, check: { try refuse($0) },
-                make: { context, _ in try refuse(context) })
+        @Sendable func refuse(_ context: ModuleContext) throws -> Never {
+            throw context.error(
+                "listen",
+                "needs etcd's API, which this \(context.daemon) lacks: build it with --traits default,Etcd")
+        }
+        return .gateway(
+            "etcd", settings: settings, machine: KeyValueMachine.self, check: { try refuse($0) },
+            make: { context, _ in try refuse(context) })
         #endif
     }
 }

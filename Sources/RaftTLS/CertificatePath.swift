@@ -7,95 +7,95 @@ struct Expiry: Hashable, Sendable {
 }
 
 #if TLS
-    /// A certificate and the authorities above it, up to the trusted one. It counts only while all of them do.
-    ///
-    /// Each objection is the end of a sentence about a process or a file, such as “has the certificate of …, which
-    /// expired on …: replace it there”.
-    struct CertificatePath: Sendable {
-        let leaf: CertificateFields
-        /// The issuer of `leaf` first.
-        private(set) var issuers: [CertificateFields]
-        private let authorities: Authorities
+/// A certificate and the authorities above it, up to the trusted one. It counts only while all of them do.
+///
+/// Each objection is the end of a sentence about a process or a file, such as “has the certificate of …, which
+/// expired on …: replace it there”.
+struct CertificatePath: Sendable {
+    let leaf: CertificateFields
+    /// The issuer of `leaf` first.
+    private(set) var issuers: [CertificateFields]
+    private let authorities: Authorities
 
-        /// - Parameter verified: The certificates that BoringSSL has verified, the highest first. They lack a trusted
-        ///   intermediate authority at the end of the path. A resumed connection has none.
-        init(_ leaf: CertificateFields, verified: [CertificateFields], _ authorities: Authorities) {
-            self.leaf = leaf
-            self.authorities = authorities
-            issuers = verified.reversed().filter { $0 != leaf }
-            while !top.isSelfSigned, let next = authorities.issuer(of: top), !issuers.contains(next) {
-                issuers.append(next)
-            }
-        }
-
-        private var top: CertificateFields { issuers.last ?? leaf }
-
-        /// An objection if the authority is not known at which the verified path ends, and so not its validity period.
-        /// BoringSSL also finds an authority whose name is spelled or encoded in another way.
-        var gap: String? {
-            guard !authorities.certificates.contains(top) else { return nil }
-            return objection(
-                to: top, "encodes the name of its issuer differently from \(authorities.file): issue it again")
-        }
-
-        /// An objection if an intermediate authority cannot be used by clients, or nil. A trial without the private key
-        /// ends before that is verified.
-        var defectForClients: String? {
-            for issuer in issuers where !authorities.certificates.contains(issuer) {
-                if let defect = issuer.defect(forServer: false, isLeaf: false) { return objection(to: issuer, defect) }
-            }
-            return nil
-        }
-
-        /// When each certificate of the path expires.
-        var expiries: [Expiry] {
-            [Expiry(time: leaf.notAfter, authority: nil)]
-                + issuers.map { Expiry(time: $0.notAfter, authority: name($0)) }
-        }
-
-        /// When the authorities of the path expire that are in the file.
-        var expiriesInFile: [Expiry] {
-            issuers.filter { authorities.certificates.contains($0) }
-                .map { Expiry(time: $0.notAfter, authority: name($0)) }
-        }
-
-        /// Returns why the path is not valid at the time `now`, in seconds since 1970, or nil.
-        func invalidity(at now: Int64) -> String? {
-            ([leaf] + issuers).lazy.compactMap { invalidity(of: $0, at: now) }.first
-        }
-
-        /// Returns why one certificate of the path is not valid at the time `now`, or nil.
-        func invalidity(of certificate: CertificateFields, at now: Int64) -> String? {
-            if now > certificate.notAfter {
-                let advice = certificate == leaf ? ": replace it there" : ": renew that authority"
-                return objection(
-                    to: certificate, "expired on \(CertificateFields.date(certificate.notAfter))\(advice)")
-            }
-            guard now < certificate.notBefore else { return nil }
-            return objection(
-                to: certificate,
-                "is not valid before \(CertificateFields.date(certificate.notBefore)): wait, or check the clocks")
-        }
-
-        /// Returns an objection if a key of the path is among `revoked`, or nil.
-        func revocation(by revoked: Set<KeyFingerprint>) -> String? {
-            guard !revoked.isEmpty, let stolen = ([leaf] + issuers).first(where: { revoked.contains($0.fingerprint) })
-            else { return nil }
-            return objection(
-                to: stolen, "has the revoked key \(stolen.fingerprint): replace the key and the certificate")
-        }
-
-        /// Returns an objection to one certificate of the path.
-        /// - Parameter defect: The end of a sentence after “which”.
-        func objection(to certificate: CertificateFields, _ defect: String) -> String {
-            certificate == leaf
-                ? "has \(leaf), which \(defect)" : "has \(leaf) from \(name(certificate)), which \(defect)"
-        }
-
-        private func name(_ authority: CertificateFields) -> String {
-            let name = CertificateFields.quoted(authority.subject)
-            if authorities.certificates.contains(authority) { return "the authority \(name) in \(authorities.file)" }
-            return authority.isSelfSigned ? "the authority \(name)" : "the intermediate authority \(name)"
+    /// - Parameter verified: The certificates that BoringSSL has verified, the highest first. They lack a trusted
+    ///   intermediate authority at the end of the path. A resumed connection has none.
+    init(_ leaf: CertificateFields, verified: [CertificateFields], _ authorities: Authorities) {
+        self.leaf = leaf
+        self.authorities = authorities
+        issuers = verified.reversed().filter { $0 != leaf }
+        while !top.isSelfSigned, let next = authorities.issuer(of: top), !issuers.contains(next) {
+            issuers.append(next)
         }
     }
+
+    private var top: CertificateFields { issuers.last ?? leaf }
+
+    /// An objection if the authority is not known at which the verified path ends, and so not its validity period.
+    /// BoringSSL also finds an authority whose name is spelled or encoded in another way.
+    var gap: String? {
+        guard !authorities.certificates.contains(top) else { return nil }
+        return objection(
+            to: top, "encodes the name of its issuer differently from \(authorities.file): issue it again")
+    }
+
+    /// An objection if an intermediate authority cannot be used by clients, or nil. A trial without the private key
+    /// ends before that is verified.
+    var defectForClients: String? {
+        for issuer in issuers where !authorities.certificates.contains(issuer) {
+            if let defect = issuer.defect(forServer: false, isLeaf: false) { return objection(to: issuer, defect) }
+        }
+        return nil
+    }
+
+    /// When each certificate of the path expires.
+    var expiries: [Expiry] {
+        [Expiry(time: leaf.notAfter, authority: nil)]
+            + issuers.map { Expiry(time: $0.notAfter, authority: name($0)) }
+    }
+
+    /// When the authorities of the path expire that are in the file.
+    var expiriesInFile: [Expiry] {
+        issuers.filter { authorities.certificates.contains($0) }
+            .map { Expiry(time: $0.notAfter, authority: name($0)) }
+    }
+
+    /// Returns why the path is not valid at the time `now`, in seconds since 1970, or nil.
+    func invalidity(at now: Int64) -> String? {
+        ([leaf] + issuers).lazy.compactMap { invalidity(of: $0, at: now) }.first
+    }
+
+    /// Returns why one certificate of the path is not valid at the time `now`, or nil.
+    func invalidity(of certificate: CertificateFields, at now: Int64) -> String? {
+        if now > certificate.notAfter {
+            let advice = certificate == leaf ? ": replace it there" : ": renew that authority"
+            return objection(
+                to: certificate, "expired on \(CertificateFields.date(certificate.notAfter))\(advice)")
+        }
+        guard now < certificate.notBefore else { return nil }
+        return objection(
+            to: certificate,
+            "is not valid before \(CertificateFields.date(certificate.notBefore)): wait, or check the clocks")
+    }
+
+    /// Returns an objection if a key of the path is among `revoked`, or nil.
+    func revocation(by revoked: Set<KeyFingerprint>) -> String? {
+        guard !revoked.isEmpty, let stolen = ([leaf] + issuers).first(where: { revoked.contains($0.fingerprint) })
+        else { return nil }
+        return objection(
+            to: stolen, "has the revoked key \(stolen.fingerprint): replace the key and the certificate")
+    }
+
+    /// Returns an objection to one certificate of the path.
+    /// - Parameter defect: The end of a sentence after “which”.
+    func objection(to certificate: CertificateFields, _ defect: String) -> String {
+        certificate == leaf
+            ? "has \(leaf), which \(defect)" : "has \(leaf) from \(name(certificate)), which \(defect)"
+    }
+
+    private func name(_ authority: CertificateFields) -> String {
+        let name = CertificateFields.quoted(authority.subject)
+        if authorities.certificates.contains(authority) { return "the authority \(name) in \(authorities.file)" }
+        return authority.isSelfSigned ? "the authority \(name)" : "the intermediate authority \(name)"
+    }
+}
 #endif

@@ -32,8 +32,8 @@ package final class Certificates: Sendable {
         /// The open connections, by their gate.
         var channels: [ObjectIdentifier: any Channel] = [:]
         #if TLS
-            /// The last verified path of each key that an intermediate authority has certified.
-            var paths: [KeyFingerprint: CertificatePath] = [:]
+        /// The last verified path of each key that an intermediate authority has certified.
+        var paths: [KeyFingerprint: CertificatePath] = [:]
         #endif
 
         /// The expiry of each certificate that is in use, the earliest first.
@@ -239,19 +239,19 @@ package final class Certificates: Sendable {
     }
 
     #if TLS
-        /// Keeps a verified path for resumed connections, in which the other end shows no intermediate authorities.
-        func remember(_ path: CertificatePath) {
-            guard path.issuers.count > 1 else { return }
-            state.withLock { state in
-                if state.paths.count >= 4096 { state.paths = [:] }
-                state.paths[path.leaf.fingerprint] = path
-            }
+    /// Keeps a verified path for resumed connections, in which the other end shows no intermediate authorities.
+    func remember(_ path: CertificatePath) {
+        guard path.issuers.count > 1 else { return }
+        state.withLock { state in
+            if state.paths.count >= 4096 { state.paths = [:] }
+            state.paths[path.leaf.fingerprint] = path
         }
+    }
 
-        /// Returns the path by which this certificate was last verified; nil if it is not known any more.
-        func lastPath(of leaf: CertificateFields) -> CertificatePath? {
-            state.withLock { $0.paths[leaf.fingerprint] }.flatMap { $0.leaf == leaf ? $0 : nil }
-        }
+    /// Returns the path by which this certificate was last verified; nil if it is not known any more.
+    func lastPath(of leaf: CertificateFields) -> CertificatePath? {
+        state.withLock { $0.paths[leaf.fingerprint] }.flatMap { $0.leaf == leaf ? $0 : nil }
+    }
     #endif
 
     /// Sends ``KeysRevoked`` to a channel from now on.

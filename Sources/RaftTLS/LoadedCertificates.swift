@@ -2,264 +2,262 @@ import NIOCore
 import RaftCore
 
 #if TLS
-    import NIOEmbedded
-    import NIOSSL
-    import Synchronization
+import NIOEmbedded
+import NIOSSL
+import Synchronization
 
-    /// The certificates of one set of files, ready for connections.
-    struct LoadedCertificates: Sendable {
-        let contents: FileContents
-        let identity: CertifiedIdentity
-        /// One line that says why two ends with these files would refuse each other at any time; nil if they would not.
-        let defect: String?
-        private let file: String
-        private let path: CertificatePath
-        private let authorities: Authorities
-        /// The certificates of all authorities in the files, and the time at which those in use were chosen.
-        private let choice: (candidates: [CertificateFields], time: Int64)
-        private let client: NIOSSLContext
-        private let server: ServerContexts
+/// The certificates of one set of files, ready for connections.
+struct LoadedCertificates: Sendable {
+    let contents: FileContents
+    let identity: CertifiedIdentity
+    /// One line that says why two ends with these files would refuse each other at any time; nil if they would not.
+    let defect: String?
+    private let file: String
+    private let path: CertificatePath
+    private let authorities: Authorities
+    /// The certificates of all authorities in the files, and the time at which those in use were chosen.
+    private let choice: (candidates: [CertificateFields], time: Int64)
+    private let client: NIOSSLContext
+    private let server: ServerContexts
 
-        /// - Parameter now: The time in seconds since 1970.
-        /// - Throws: One line that names the file and says what to do.
-        init(_ files: TLSFiles, _ contents: FileContents, at now: Int64) throws(TransportError) {
-            let chain = try Self.parse(contents.certificate, else: "\(files.certificate) has no valid certificate")
-            var trusted = try Self.parse(
-                contents.authorities, else: "\(files.authorities) has no valid CA certificate")
-            guard let leaf = chain.first, let identity = leaf.identity else {
-                throw TransportError(
-                    chain.contains { $0.identity != nil }
-                        ? "\(files.certificate) does not begin with the leaf certificate: put CA certificates after it"
-                        : "certificate \(files.certificate) does not name its owner: issue it with one alternative "
-                            + "name such as URI:raft://CLUSTER/members/1 or URI:raft://CLUSTER/clients/write")
-            }
-            var intermediates = Array(chain.dropFirst())
-            choice = (intermediates + trusted, now)
-            // If certificates name the serial number of their issuer, BoringSSL needs its old certificate too.
-            let keepsValid = chain.contains { $0.namesSerialOfIssuer }
-            intermediates = Authorities.newest(of: intermediates, at: now, keepingValid: keepsValid)
-            trusted = Authorities.newest(of: trusted, at: now, keepingValid: keepsValid)
-            let authorities = Authorities(file: files.authorities, certificates: trusted)
-            let ofServer = Verification(authorities, ofServer: true, isTrial: true)
-            let ofClient = Verification(authorities, ofServer: false, isTrial: true)
-            let unfit = leaf.defect(forServer: false, isLeaf: true)
-                .map { "\(files.certificate) \(ofServer.path(of: leaf).objection(to: leaf, $0))" }
-            let client: NIOSSLContext
-            let server: ServerContexts
-            do throws(TransportError) {
-                let key = try Self.key(contents.key, in: files.key)
-                (client, server) = try Self.contexts(
-                    chain: [leaf] + intermediates, key: key, authorities: authorities, files: files)
-            } catch {
-                // BoringSSL does not even load some unfit certificates, or their keys, and does not say why.
-                throw unfit.map { TransportError($0) } ?? error
-            }
-            let failure = Self.handshake(client: (client, ofServer), server: (server.plain, ofClient))
-            // A client need not trust its own authority.
-            if identity.member == nil || unfit != nil {
-                defect = unfit
-            } else if let objection = ofServer.lastingObjection(to: leaf, at: now)
-                ?? ofClient.lastingObjection(to: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
-            {
-                defect = "\(files.certificate) \(objection)"
-            } else if let failure, contents.key != nil || !ofServer.hasVerified {
-                defect = "certificate \(files.certificate) \(TLSFailure(failure).inTrial)"
-            } else {
-                defect = ofServer.path(of: leaf).gap.map { "\(files.certificate) \($0)" }
-            }
-            self.contents = contents
-            self.identity = identity
-            self.authorities = authorities
-            self.client = client
-            self.server = server
-            file = files.certificate
-            path = ofServer.path(of: leaf)
-        }
-
-        /// When each certificate expires, from this process's own up to the trusted authority.
-        var expiries: [Expiry] { path.expiries }
-
-        /// Returns one line that says which certificate is not valid at the time `now`, or nil.
-        func invalidity(at now: Int64) -> String? { path.invalidity(at: now).map { "\(file) \($0)" } }
-
-        /// Returns one line that says which key is revoked, or nil.
-        func revocation(by revoked: Set<KeyFingerprint>) -> String? {
-            path.revocation(by: revoked).map { "\(file) \($0)" }
-        }
-
-        /// Returns whether an authority has become valid or invalid, so that another one of the files may be better.
-        func isOutdated(at now: Int64) -> Bool {
-            choice.candidates.contains { $0.isValid(at: now) != $0.isValid(at: choice.time) }
-        }
-
-        /// Returns the handlers that encrypt a connection.
-        /// - Parameter listener: The listener that has accepted the connection. Nil if this process has made it.
-        func handlers(
-            for certificates: Certificates, replacements: Int, listener: TLSListener?
-        ) throws -> [any ChannelHandler] {
-            let verification = Verification(authorities, ofServer: listener == nil)
-            let tls = try verification.makeHandler(
-                listener.map { try server.context(for: $0) } ?? client)
-            let expiry = expiries.min { $0.time < $1.time } ?? Expiry(time: 0, authority: nil)
-            let gate = TLSGate(
-                tls, certificates, verification: verification, expiry: expiry, replacements: replacements,
-                listener: listener)
-            return [tls, WriteSplitter(), gate]
-        }
-
-        // MARK: Loading
-
-        private static func parse(_ bytes: [UInt8], else problem: String) throws(TransportError) -> [CertificateFields]
-        {
-            guard let certificates = try? NIOSSLCertificate.fromPEMBytes(bytes) else {
-                throw TransportError("\(problem): write it in PEM format")
-            }
-            return certificates.map { CertificateFields($0) }
-        }
-
-        private static func key(_ bytes: [UInt8]?, in file: String) throws(TransportError) -> NIOSSLPrivateKey {
-            guard let bytes else { return NIOSSLPrivateKey(customPrivateKey: AbsentKey()) }
-            if let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) { return key }
+    /// - Parameter now: The time in seconds since 1970.
+    /// - Throws: One line that names the file and says what to do.
+    init(_ files: TLSFiles, _ contents: FileContents, at now: Int64) throws(TransportError) {
+        let chain = try Self.parse(contents.certificate, else: "\(files.certificate) has no valid certificate")
+        var trusted = try Self.parse(
+            contents.authorities, else: "\(files.authorities) has no valid CA certificate")
+        guard let leaf = chain.first, let identity = leaf.identity else {
             throw TransportError(
-                String(decoding: bytes, as: UTF8.self).contains("ENCRYPTED")
-                    ? "private key \(file) has a password: remove it with openssl pkey"
-                    : "\(file) has no valid private key: write it in PEM format")
+                chain.contains { $0.identity != nil }
+                    ? "\(files.certificate) does not begin with the leaf certificate: put CA certificates after it"
+                    : "certificate \(files.certificate) does not name its owner: issue it with one alternative "
+                        + "name such as URI:raft://CLUSTER/members/1 or URI:raft://CLUSTER/clients/write")
         }
-
-        /// The algorithms of all usable keys. By default, BoringSSL signs with P-521 and Ed25519, but refuses them.
-        fileprivate static let signatures: [SignatureAlgorithm] = [
-            .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256,
-            .rsaPssRsaeSha384, .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
-        ]
-
-        private static func contexts(
-            chain: [CertificateFields], key: NIOSSLPrivateKey, authorities: Authorities, files: TLSFiles
-        ) throws(TransportError) -> (client: NIOSSLContext, server: ServerContexts) {
-            do {
-                var server = TLSConfiguration.makeServerConfigurationWithMTLS(
-                    certificateChain: chain.map { .certificate($0.certificate) }, privateKey: .privateKey(key),
-                    trustRoots: try authorities.trustRoots())
-                server.minimumTLSVersion = .tlsv13
-                server.verifySignatureAlgorithms = signatures
-                var client = TLSConfiguration.makeClientConfiguration()
-                client.minimumTLSVersion = .tlsv13
-                client.verifySignatureAlgorithms = signatures
-                client.certificateChain = server.certificateChain
-                client.privateKey = server.privateKey
-                client.trustRoots = server.trustRoots
-                // The certificate names a member of a cluster, whatever host it runs on.
-                client.certificateVerification = .noHostnameVerification
-                return (try NIOSSLContext(configuration: client), try ServerContexts(server))
-            } catch NIOSSLError.failedToLoadPrivateKey {
-                throw TransportError(
-                    "\(files.key) is not the private key of certificate \(files.certificate): replace both files")
-            } catch {
-                throw TransportError("certificate \(files.certificate) cannot be used: \(error)")
-            }
+        var intermediates = Array(chain.dropFirst())
+        choice = (intermediates + trusted, now)
+        // If certificates name the serial number of their issuer, BoringSSL needs its old certificate too.
+        let keepsValid = chain.contains { $0.namesSerialOfIssuer }
+        intermediates = Authorities.newest(of: intermediates, at: now, keepingValid: keepsValid)
+        trusted = Authorities.newest(of: trusted, at: now, keepingValid: keepsValid)
+        let authorities = Authorities(file: files.authorities, certificates: trusted)
+        let ofServer = Verification(authorities, ofServer: true, isTrial: true)
+        let ofClient = Verification(authorities, ofServer: false, isTrial: true)
+        let unfit = leaf.defect(forServer: false, isLeaf: true)
+            .map { "\(files.certificate) \(ofServer.path(of: leaf).objection(to: leaf, $0))" }
+        let client: NIOSSLContext
+        let server: ServerContexts
+        do throws(TransportError) {
+            let key = try Self.key(contents.key, in: files.key)
+            (client, server) = try Self.contexts(
+                chain: [leaf] + intermediates, key: key, authorities: authorities, files: files)
+        } catch {
+            // BoringSSL does not even load some unfit certificates, or their keys, and does not say why.
+            throw unfit.map { TransportError($0) } ?? error
         }
-
-        /// Makes a handshake in memory, and returns its error, or nil.
-        private static func handshake(
-            client: (NIOSSLContext, Verification), server: (NIOSSLContext, Verification)
-        ) -> (any Error)? {
-            let loop = EmbeddedEventLoop()
-            var ends: [EmbeddedChannel] = []
-            defer {
-                for end in ends { end.close(promise: nil) }
-                // Ends the wait for the other end's farewell.
-                loop.advanceTime(by: .hours(1))
-            }
-            do {
-                for (context, verification) in [client, server] {
-                    ends.append(EmbeddedChannel(handler: try verification.makeHandler(context), loop: loop))
-                }
-                for end in ends { end.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil) }
-                // Each end sends at most three times.
-                for turn in 0..<6 {
-                    loop.run()
-                    while let bytes = try ends[turn % 2].readOutbound(as: ByteBuffer.self) {
-                        try ends[1 - turn % 2].writeInbound(bytes)
-                    }
-                }
-                return nil
-            } catch {
-                return error
-            }
-        }
-    }
-
-    /// The contexts of a server. They differ in the protocols that they offer with ALPN, and in whether they demand a
-    /// certificate.
-    private final class ServerContexts: Sendable {
-        private struct Variant: Hashable {
-            let protocols: [String]
-            let allowsAnonymous: Bool
-        }
-
-        /// The context that offers no protocol, and demands a certificate.
-        let plain: NIOSSLContext
-        private let configuration: TLSConfiguration
-        /// The other contexts: at most one for each gateway, and one for metrics.
-        private let others = Mutex<[Variant: NIOSSLContext]>([:])
-
-        init(_ configuration: TLSConfiguration) throws {
-            self.configuration = configuration
-            plain = try NIOSSLContext(configuration: configuration)
-        }
-
-        /// Returns the context for a listener. Reads no files, so it may be called on an event loop.
-        func context(for listener: TLSListener) throws -> NIOSSLContext {
-            let variant = Variant(protocols: listener.applicationProtocols, allowsAnonymous: listener.allowsAnonymous)
-            guard !variant.protocols.isEmpty || variant.allowsAnonymous else { return plain }
-            return try others.withLock { others in
-                if let context = others[variant] { return context }
-                var configuration = configuration
-                configuration.applicationProtocols = variant.protocols
-                // A certificate that is presented is still verified.
-                if variant.allowsAnonymous { configuration.certificateVerification = .optionalVerification }
-                let context = try NIOSSLContext(configuration: configuration)
-                others[variant] = context
-                return context
-            }
-        }
-    }
-
-    /// A private key whose file is not there. The other end verifies the certificate before it refuses the signature.
-    private struct AbsentKey: NIOSSLCustomPrivateKey, Hashable {
-        var signatureAlgorithms: [SignatureAlgorithm] { LoadedCertificates.signatures }
-
-        func sign(channel: any Channel, algorithm: SignatureAlgorithm, data: ByteBuffer) -> EventLoopFuture<ByteBuffer>
+        let failure = Self.handshake(client: (client, ofServer), server: (server.plain, ofClient))
+        // A client need not trust its own authority.
+        if identity.member == nil || unfit != nil {
+            defect = unfit
+        } else if let objection = ofServer.lastingObjection(to: leaf, at: now)
+            ?? ofClient.lastingObjection(to: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
         {
-            channel.eventLoop.makeSucceededFuture(ByteBuffer(bytes: [0]))
+            defect = "\(files.certificate) \(objection)"
+        } else if let failure, contents.key != nil || !ofServer.hasVerified {
+            defect = "certificate \(files.certificate) \(TLSFailure(failure).inTrial)"
+        } else {
+            defect = ofServer.path(of: leaf).gap.map { "\(files.certificate) \($0)" }
         }
+        self.contents = contents
+        self.identity = identity
+        self.authorities = authorities
+        self.client = client
+        self.server = server
+        file = files.certificate
+        path = ofServer.path(of: leaf)
+    }
 
-        func decrypt(channel: any Channel, data: ByteBuffer) -> EventLoopFuture<ByteBuffer> {
-            channel.eventLoop.makeFailedFuture(ChannelError.operationUnsupported)
+    /// When each certificate expires, from this process's own up to the trusted authority.
+    var expiries: [Expiry] { path.expiries }
+
+    /// Returns one line that says which certificate is not valid at the time `now`, or nil.
+    func invalidity(at now: Int64) -> String? { path.invalidity(at: now).map { "\(file) \($0)" } }
+
+    /// Returns one line that says which key is revoked, or nil.
+    func revocation(by revoked: Set<KeyFingerprint>) -> String? {
+        path.revocation(by: revoked).map { "\(file) \($0)" }
+    }
+
+    /// Returns whether an authority has become valid or invalid, so that another one of the files may be better.
+    func isOutdated(at now: Int64) -> Bool {
+        choice.candidates.contains { $0.isValid(at: now) != $0.isValid(at: choice.time) }
+    }
+
+    /// Returns the handlers that encrypt a connection.
+    /// - Parameter listener: The listener that has accepted the connection. Nil if this process has made it.
+    func handlers(
+        for certificates: Certificates, replacements: Int, listener: TLSListener?
+    ) throws -> [any ChannelHandler] {
+        let verification = Verification(authorities, ofServer: listener == nil)
+        let tls = try verification.makeHandler(
+            listener.map { try server.context(for: $0) } ?? client)
+        let expiry = expiries.min { $0.time < $1.time } ?? Expiry(time: 0, authority: nil)
+        let gate = TLSGate(
+            tls, certificates, verification: verification, expiry: expiry, replacements: replacements,
+            listener: listener)
+        return [tls, WriteSplitter(), gate]
+    }
+
+    // MARK: Loading
+
+    private static func parse(_ bytes: [UInt8], else problem: String) throws(TransportError) -> [CertificateFields] {
+        guard let certificates = try? NIOSSLCertificate.fromPEMBytes(bytes) else {
+            throw TransportError("\(problem): write it in PEM format")
+        }
+        return certificates.map { CertificateFields($0) }
+    }
+
+    private static func key(_ bytes: [UInt8]?, in file: String) throws(TransportError) -> NIOSSLPrivateKey {
+        guard let bytes else { return NIOSSLPrivateKey(customPrivateKey: AbsentKey()) }
+        if let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) { return key }
+        throw TransportError(
+            String(decoding: bytes, as: UTF8.self).contains("ENCRYPTED")
+                ? "private key \(file) has a password: remove it with openssl pkey"
+                : "\(file) has no valid private key: write it in PEM format")
+    }
+
+    /// The algorithms of all usable keys. By default, BoringSSL signs with P-521 and Ed25519, but refuses them.
+    fileprivate static let signatures: [SignatureAlgorithm] = [
+        .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256,
+        .rsaPssRsaeSha384, .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
+    ]
+
+    private static func contexts(
+        chain: [CertificateFields], key: NIOSSLPrivateKey, authorities: Authorities, files: TLSFiles
+    ) throws(TransportError) -> (client: NIOSSLContext, server: ServerContexts) {
+        do {
+            var server = TLSConfiguration.makeServerConfigurationWithMTLS(
+                certificateChain: chain.map { .certificate($0.certificate) }, privateKey: .privateKey(key),
+                trustRoots: try authorities.trustRoots())
+            server.minimumTLSVersion = .tlsv13
+            server.verifySignatureAlgorithms = signatures
+            var client = TLSConfiguration.makeClientConfiguration()
+            client.minimumTLSVersion = .tlsv13
+            client.verifySignatureAlgorithms = signatures
+            client.certificateChain = server.certificateChain
+            client.privateKey = server.privateKey
+            client.trustRoots = server.trustRoots
+            // The certificate names a member of a cluster, whatever host it runs on.
+            client.certificateVerification = .noHostnameVerification
+            return (try NIOSSLContext(configuration: client), try ServerContexts(server))
+        } catch NIOSSLError.failedToLoadPrivateKey {
+            throw TransportError(
+                "\(files.key) is not the private key of certificate \(files.certificate): replace both files")
+        } catch {
+            throw TransportError("certificate \(files.certificate) cannot be used: \(error)")
         }
     }
+
+    /// Makes a handshake in memory, and returns its error, or nil.
+    private static func handshake(
+        client: (NIOSSLContext, Verification), server: (NIOSSLContext, Verification)
+    ) -> (any Error)? {
+        let loop = EmbeddedEventLoop()
+        var ends: [EmbeddedChannel] = []
+        defer {
+            for end in ends { end.close(promise: nil) }
+            // Ends the wait for the other end's farewell.
+            loop.advanceTime(by: .hours(1))
+        }
+        do {
+            for (context, verification) in [client, server] {
+                ends.append(EmbeddedChannel(handler: try verification.makeHandler(context), loop: loop))
+            }
+            for end in ends { end.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil) }
+            // Each end sends at most three times.
+            for turn in 0..<6 {
+                loop.run()
+                while let bytes = try ends[turn % 2].readOutbound(as: ByteBuffer.self) {
+                    try ends[1 - turn % 2].writeInbound(bytes)
+                }
+            }
+            return nil
+        } catch {
+            return error
+        }
+    }
+}
+
+/// The contexts of a server. They differ in the protocols that they offer with ALPN, and in whether they demand a
+/// certificate.
+private final class ServerContexts: Sendable {
+    private struct Variant: Hashable {
+        let protocols: [String]
+        let allowsAnonymous: Bool
+    }
+
+    /// The context that offers no protocol, and demands a certificate.
+    let plain: NIOSSLContext
+    private let configuration: TLSConfiguration
+    /// The other contexts: at most one for each gateway, and one for metrics.
+    private let others = Mutex<[Variant: NIOSSLContext]>([:])
+
+    init(_ configuration: TLSConfiguration) throws {
+        self.configuration = configuration
+        plain = try NIOSSLContext(configuration: configuration)
+    }
+
+    /// Returns the context for a listener. Reads no files, so it may be called on an event loop.
+    func context(for listener: TLSListener) throws -> NIOSSLContext {
+        let variant = Variant(protocols: listener.applicationProtocols, allowsAnonymous: listener.allowsAnonymous)
+        guard !variant.protocols.isEmpty || variant.allowsAnonymous else { return plain }
+        return try others.withLock { others in
+            if let context = others[variant] { return context }
+            var configuration = configuration
+            configuration.applicationProtocols = variant.protocols
+            // A certificate that is presented is still verified.
+            if variant.allowsAnonymous { configuration.certificateVerification = .optionalVerification }
+            let context = try NIOSSLContext(configuration: configuration)
+            others[variant] = context
+            return context
+        }
+    }
+}
+
+/// A private key whose file is not there. The other end verifies the certificate before it refuses the signature.
+private struct AbsentKey: NIOSSLCustomPrivateKey, Hashable {
+    var signatureAlgorithms: [SignatureAlgorithm] { LoadedCertificates.signatures }
+
+    func sign(channel: any Channel, algorithm: SignatureAlgorithm, data: ByteBuffer) -> EventLoopFuture<ByteBuffer> {
+        channel.eventLoop.makeSucceededFuture(ByteBuffer(bytes: [0]))
+    }
+
+    func decrypt(channel: any Channel, data: ByteBuffer) -> EventLoopFuture<ByteBuffer> {
+        channel.eventLoop.makeFailedFuture(ChannelError.operationUnsupported)
+    }
+}
 #else
-    /// Certificates in a build without the trait `TLS`: there are none.
-    struct LoadedCertificates: Sendable {
-        let contents: FileContents
-        let identity: CertifiedIdentity
-        let defect: String?
-        let expiries: [Expiry]
-        private let never: Never
+/// Certificates in a build without the trait `TLS`: there are none.
+struct LoadedCertificates: Sendable {
+    let contents: FileContents
+    let identity: CertifiedIdentity
+    let defect: String?
+    let expiries: [Expiry]
+    private let never: Never
 
-        init(_ files: TLSFiles, _ contents: FileContents, at now: Int64) throws(TransportError) {
-            throw TransportError(
-                "certificate \(files.certificate) cannot be used, as this program was built without TLS: build it with "
-                    + "--traits default,TLS, or install the package, which has TLS")
-        }
-
-        func invalidity(at now: Int64) -> String? { switch never {} }
-        func revocation(by revoked: Set<KeyFingerprint>) -> String? { switch never {} }
-        func isOutdated(at now: Int64) -> Bool { switch never {} }
-
-        func handlers(
-            for certificates: Certificates, replacements: Int, listener: TLSListener?
-        ) throws -> [any ChannelHandler] {
-            switch never {}
-        }
+    init(_ files: TLSFiles, _ contents: FileContents, at now: Int64) throws(TransportError) {
+        throw TransportError(
+            "certificate \(files.certificate) cannot be used, as this program was built without TLS: build it with "
+                + "--traits default,TLS, or install the package, which has TLS")
     }
+
+    func invalidity(at now: Int64) -> String? { switch never {} }
+    func revocation(by revoked: Set<KeyFingerprint>) -> String? { switch never {} }
+    func isOutdated(at now: Int64) -> Bool { switch never {} }
+
+    func handlers(
+        for certificates: Certificates, replacements: Int, listener: TLSListener?
+    ) throws -> [any ChannelHandler] {
+        switch never {}
+    }
+}
 #endif

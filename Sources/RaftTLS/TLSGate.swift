@@ -1,214 +1,214 @@
 #if TLS
-    import NIOCore
-    import NIOSSL
-    import NIOTLS
-    import RaftCore
-    import RaftPlatform
+import NIOCore
+import NIOSSL
+import NIOTLS
+import RaftCore
+import RaftPlatform
 
-    /// The handler behind that of swift-nio-ssl. Checks who the other end is, says in one line why TLS fails, and ends
-    /// connections whose certificates have expired, or were revoked or replaced.
-    final class TLSGate: ChannelInboundHandler {
-        typealias InboundIn = ByteBuffer
+/// The handler behind that of swift-nio-ssl. Checks who the other end is, says in one line why TLS fails, and ends
+/// connections whose certificates have expired, or were revoked or replaced.
+final class TLSGate: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
 
-        private enum Phase { case handshake, open, ended }
+    private enum Phase { case handshake, open, ended }
 
-        private let tls: NIOSSLHandler
-        private let certificates: Certificates
-        private let verification: Verification
-        /// When this process's certificate of this connection expires, or an authority above it.
-        private let expiry: Expiry
-        /// The number of replacements before this connection.
-        private let replacements: Int
-        /// Nil if this process has made the connection.
-        private let listener: TLSListener?
-        private var phase = Phase.handshake
-        private var hasRead = false
-        /// The certificates of the other end, after the handshake.
-        private var path: CertificatePath?
-        /// When the connection ends because this process's certificates were replaced, in `MonotonicClock` nanoseconds.
-        /// Nil before they were.
-        private var end: UInt64?
-        /// The time before `end` at which the connection is told. It differs, so that not all are made again at once.
-        private let notice: Duration
-        private var isTold = false
-        /// The IP address of the other end.
-        private var other = "the other end"
-        private var timer: Scheduled<Void>?
+    private let tls: NIOSSLHandler
+    private let certificates: Certificates
+    private let verification: Verification
+    /// When this process's certificate of this connection expires, or an authority above it.
+    private let expiry: Expiry
+    /// The number of replacements before this connection.
+    private let replacements: Int
+    /// Nil if this process has made the connection.
+    private let listener: TLSListener?
+    private var phase = Phase.handshake
+    private var hasRead = false
+    /// The certificates of the other end, after the handshake.
+    private var path: CertificatePath?
+    /// When the connection ends because this process's certificates were replaced, in `MonotonicClock` nanoseconds.
+    /// Nil before they were.
+    private var end: UInt64?
+    /// The time before `end` at which the connection is told. It differs, so that not all are made again at once.
+    private let notice: Duration
+    private var isTold = false
+    /// The IP address of the other end.
+    private var other = "the other end"
+    private var timer: Scheduled<Void>?
 
-        init(
-            _ tls: NIOSSLHandler, _ certificates: Certificates, verification: Verification, expiry: Expiry,
-            replacements: Int, listener: TLSListener?
-        ) {
-            self.tls = tls
-            self.certificates = certificates
-            self.verification = verification
-            self.expiry = expiry
-            self.replacements = replacements
-            self.listener = listener
-            notice = certificates.maximumAge * Double.random(in: 0.75...1)
-        }
-
-        func channelActive(context: ChannelHandlerContext) {
-            if let address = context.remoteAddress?.ipAddress { other = address }
-            // Cancelled at the end at the latest.
-            schedule(context, in: TimeAmount(listener?.timeout ?? .seconds(5))) { [self] in
-                fail(context, "has not completed the TLS handshake in time")
-            }
-            listener?.handshakes.append(self) { [self] in
-                fail(context, "was too slow with the TLS handshake, and too many other handshakes were waiting")
-            }
-            context.fireChannelActive()
-        }
-
-        func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-            if event is KeysRevoked {
-                if let objection = path?.revocation(by: certificates.revoked) { fail(context, objection) }
-                return
-            }
-            guard phase == .handshake, case .handshakeCompleted(let negotiated)? = event as? TLSUserEvent else {
-                return context.fireUserInboundEventTriggered(event)
-            }
-            guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
-                guard let listener, listener.allowsAnonymous else { return fail(context, "has no certificate") }
-                phase = .open
-                timer?.cancel()
-                return listener.handshakes.remove(self)
-            }
-            // Before the list is read, so that no change of it is missed.
-            certificates.add(context.channel, of: self)
-            // BoringSSL checks no validity period in a resumed connection, nor that of a trusted intermediate.
-            var path = verification.path(of: certificate)
-            if path.gap != nil, !verification.hasVerified {
-                guard let earlier = certificates.lastPath(of: certificate) else {
-                    return fail(context, "tried to resume a TLS session that this process does not know: connect again")
-                }
-                path = earlier
-            }
-            if let gap = path.gap { return fail(context, gap) }
-            if let objection = path.invalidity(at: certificates.secondsSince1970)
-                ?? path.revocation(by: certificates.revoked)
-            {
-                return fail(context, objection)
-            }
-            guard let identity = certificate.identity else {
-                return fail(
-                    context,
-                    "has \(certificate): issue it with one alternative name such as URI:raft://CLUSTER/members/1")
-            }
-            if let objection = objection(to: identity) {
-                return fail(context, "has the certificate of \(identity): \(objection)")
-            }
-            phase = .open
-            self.path = path
-            certificates.remember(path)
-            certificates.watch(path.expiriesInFile, after: replacements)
-            listener?.handshakes.remove(self)
-            // At another moment for each connection, as all could have been made at once.
-            schedule(context, in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
-            if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
-            context.fireUserInboundEventTriggered(CertificateEvent.verified(identity))
-        }
-
-        private func objection(to identity: CertifiedIdentity) -> String? {
-            let cluster = certificates.identity.cluster
-            if identity.cluster != cluster { return "use a certificate of this cluster, “\(cluster)”" }
-            if let listener { return listener.admit(identity) }
-            return identity.member == nil ? "use a member's certificate there" : nil
-        }
-
-        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-            // Nothing is passed on after a refusal.
-            guard phase == .open else { return }
-            hasRead = true
-            context.fireChannelRead(data)
-        }
-
-        func errorCaught(context: ChannelHandlerContext, error: any Error) {
-            if error is IOError || error is ChannelError { return context.fireErrorCaught(error) }
-            if let failure = error as? NIOSSLError {
-                // The others are about the end of a connection. It needs no farewell: the length of a message shows
-                // whether it is complete.
-                guard case .handshakeFailed(let cause) = failure else { return }
-                // Programs that only look whether a port is open cause this too.
-                if listener != nil, cause == .sslError([.eofDuringHandshake]) { return }
-            }
-            let failure = TLSFailure(error)
-            guard failure.isRefusal, let certificate = tls.peerCertificate else {
-                return fail(context, failure.reason(at: certificates))
-            }
-            fail(context, verification.objection(to: CertificateFields(certificate), at: certificates.secondsSince1970))
-        }
-
-        func channelInactive(context: ChannelHandlerContext) {
-            if phase == .open, !hasRead, listener == nil {
-                fail(
-                    context,
-                    "closed the connection after the TLS handshake: it may refuse the certificate of "
-                        + "\(certificates.identity), and its log says why")
-            }
-            ended()
-            context.fireChannelInactive()
-        }
-
-        func handlerRemoved(context: ChannelHandlerContext) { ended() }
-
-        // MARK: Age
-
-        /// The time between two checks of whether the certificates have expired or were replaced.
-        private var pause: TimeAmount {
-            min(.seconds(60), max(.milliseconds(1), TimeAmount(certificates.maximumAge / 4)))
-        }
-
-        private func check(_ context: ChannelHandlerContext) {
-            let now = certificates.secondsSince1970
-            if let objection = path?.invalidity(at: now) { return fail(context, objection) }
-            end = end ?? certificates.end(ofConnectionsAfter: replacements)
-            guard let end else {
-                guard now > expiry.time else { return schedule(context, in: pause) { [self] in check(context) } }
-                return fail(
-                    context,
-                    "must not trust the certificate of \(certificates.identity), \(certificates.files.certificate), "
-                        + "any more: \(expiry.authority ?? "it") expired on \(CertificateFields.date(expiry.time)), so "
-                        + "replace it")
-            }
-            let untilEnd = Int64(clamping: end) - Int64(clamping: MonotonicClock.nanoseconds())
-            // The old certificate may expire earlier.
-            let left: Duration = min(.nanoseconds(untilEnd), .seconds(expiry.time - now))
-            guard left > .zero else { return context.close(promise: nil) }
-            let isDue = left <= notice
-            schedule(context, in: min(pause, TimeAmount(isDue ? left : left - notice))) { [self] in check(context) }
-            guard isDue, !isTold else { return }
-            isTold = true
-            context.fireUserInboundEventTriggered(CertificateEvent.replaced(closesIn: left))
-        }
-
-        private func schedule(_ context: ChannelHandlerContext, in time: TimeAmount, _ body: @escaping () -> Void) {
-            timer?.cancel()
-            timer = context.eventLoop.assumeIsolated().scheduleTask(in: time, body)
-        }
-
-        // MARK: End
-
-        /// Reports why TLS fails, and closes the channel.
-        /// - Parameter reason: A phrase about the other end, such as “has no certificate”.
-        private func fail(_ context: ChannelHandlerContext, _ reason: String) {
-            guard phase != .ended else { return }
-            ended()
-            if let listener {
-                listener.refused("\(other) \(reason)")
-            } else {
-                context.fireErrorCaught(TransportError("\(other) \(reason)"))
-            }
-            // Without the farewell of TLS, for which the other end could let this one wait.
-            try? context.pipeline.syncOperations.context(handler: tls).close(promise: nil)
-        }
-
-        private func ended() {
-            phase = .ended
-            timer?.cancel()
-            timer = nil
-            certificates.removeChannel(of: self)
-            listener?.handshakes.remove(self)
-        }
+    init(
+        _ tls: NIOSSLHandler, _ certificates: Certificates, verification: Verification, expiry: Expiry,
+        replacements: Int, listener: TLSListener?
+    ) {
+        self.tls = tls
+        self.certificates = certificates
+        self.verification = verification
+        self.expiry = expiry
+        self.replacements = replacements
+        self.listener = listener
+        notice = certificates.maximumAge * Double.random(in: 0.75...1)
     }
+
+    func channelActive(context: ChannelHandlerContext) {
+        if let address = context.remoteAddress?.ipAddress { other = address }
+        // Cancelled at the end at the latest.
+        schedule(context, in: TimeAmount(listener?.timeout ?? .seconds(5))) { [self] in
+            fail(context, "has not completed the TLS handshake in time")
+        }
+        listener?.handshakes.append(self) { [self] in
+            fail(context, "was too slow with the TLS handshake, and too many other handshakes were waiting")
+        }
+        context.fireChannelActive()
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is KeysRevoked {
+            if let objection = path?.revocation(by: certificates.revoked) { fail(context, objection) }
+            return
+        }
+        guard phase == .handshake, case .handshakeCompleted(let negotiated)? = event as? TLSUserEvent else {
+            return context.fireUserInboundEventTriggered(event)
+        }
+        guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
+            guard let listener, listener.allowsAnonymous else { return fail(context, "has no certificate") }
+            phase = .open
+            timer?.cancel()
+            return listener.handshakes.remove(self)
+        }
+        // Before the list is read, so that no change of it is missed.
+        certificates.add(context.channel, of: self)
+        // BoringSSL checks no validity period in a resumed connection, nor that of a trusted intermediate.
+        var path = verification.path(of: certificate)
+        if path.gap != nil, !verification.hasVerified {
+            guard let earlier = certificates.lastPath(of: certificate) else {
+                return fail(context, "tried to resume a TLS session that this process does not know: connect again")
+            }
+            path = earlier
+        }
+        if let gap = path.gap { return fail(context, gap) }
+        if let objection = path.invalidity(at: certificates.secondsSince1970)
+            ?? path.revocation(by: certificates.revoked)
+        {
+            return fail(context, objection)
+        }
+        guard let identity = certificate.identity else {
+            return fail(
+                context,
+                "has \(certificate): issue it with one alternative name such as URI:raft://CLUSTER/members/1")
+        }
+        if let objection = objection(to: identity) {
+            return fail(context, "has the certificate of \(identity): \(objection)")
+        }
+        phase = .open
+        self.path = path
+        certificates.remember(path)
+        certificates.watch(path.expiriesInFile, after: replacements)
+        listener?.handshakes.remove(self)
+        // At another moment for each connection, as all could have been made at once.
+        schedule(context, in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
+        if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
+        context.fireUserInboundEventTriggered(CertificateEvent.verified(identity))
+    }
+
+    private func objection(to identity: CertifiedIdentity) -> String? {
+        let cluster = certificates.identity.cluster
+        if identity.cluster != cluster { return "use a certificate of this cluster, “\(cluster)”" }
+        if let listener { return listener.admit(identity) }
+        return identity.member == nil ? "use a member's certificate there" : nil
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        // Nothing is passed on after a refusal.
+        guard phase == .open else { return }
+        hasRead = true
+        context.fireChannelRead(data)
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if error is IOError || error is ChannelError { return context.fireErrorCaught(error) }
+        if let failure = error as? NIOSSLError {
+            // The others are about the end of a connection. It needs no farewell: the length of a message shows
+            // whether it is complete.
+            guard case .handshakeFailed(let cause) = failure else { return }
+            // Programs that only look whether a port is open cause this too.
+            if listener != nil, cause == .sslError([.eofDuringHandshake]) { return }
+        }
+        let failure = TLSFailure(error)
+        guard failure.isRefusal, let certificate = tls.peerCertificate else {
+            return fail(context, failure.reason(at: certificates))
+        }
+        fail(context, verification.objection(to: CertificateFields(certificate), at: certificates.secondsSince1970))
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        if phase == .open, !hasRead, listener == nil {
+            fail(
+                context,
+                "closed the connection after the TLS handshake: it may refuse the certificate of "
+                    + "\(certificates.identity), and its log says why")
+        }
+        ended()
+        context.fireChannelInactive()
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { ended() }
+
+    // MARK: Age
+
+    /// The time between two checks of whether the certificates have expired or were replaced.
+    private var pause: TimeAmount {
+        min(.seconds(60), max(.milliseconds(1), TimeAmount(certificates.maximumAge / 4)))
+    }
+
+    private func check(_ context: ChannelHandlerContext) {
+        let now = certificates.secondsSince1970
+        if let objection = path?.invalidity(at: now) { return fail(context, objection) }
+        end = end ?? certificates.end(ofConnectionsAfter: replacements)
+        guard let end else {
+            guard now > expiry.time else { return schedule(context, in: pause) { [self] in check(context) } }
+            return fail(
+                context,
+                "must not trust the certificate of \(certificates.identity), \(certificates.files.certificate), "
+                    + "any more: \(expiry.authority ?? "it") expired on \(CertificateFields.date(expiry.time)), so "
+                    + "replace it")
+        }
+        let untilEnd = Int64(clamping: end) - Int64(clamping: MonotonicClock.nanoseconds())
+        // The old certificate may expire earlier.
+        let left: Duration = min(.nanoseconds(untilEnd), .seconds(expiry.time - now))
+        guard left > .zero else { return context.close(promise: nil) }
+        let isDue = left <= notice
+        schedule(context, in: min(pause, TimeAmount(isDue ? left : left - notice))) { [self] in check(context) }
+        guard isDue, !isTold else { return }
+        isTold = true
+        context.fireUserInboundEventTriggered(CertificateEvent.replaced(closesIn: left))
+    }
+
+    private func schedule(_ context: ChannelHandlerContext, in time: TimeAmount, _ body: @escaping () -> Void) {
+        timer?.cancel()
+        timer = context.eventLoop.assumeIsolated().scheduleTask(in: time, body)
+    }
+
+    // MARK: End
+
+    /// Reports why TLS fails, and closes the channel.
+    /// - Parameter reason: A phrase about the other end, such as “has no certificate”.
+    private func fail(_ context: ChannelHandlerContext, _ reason: String) {
+        guard phase != .ended else { return }
+        ended()
+        if let listener {
+            listener.refused("\(other) \(reason)")
+        } else {
+            context.fireErrorCaught(TransportError("\(other) \(reason)"))
+        }
+        // Without the farewell of TLS, for which the other end could let this one wait.
+        try? context.pipeline.syncOperations.context(handler: tls).close(promise: nil)
+    }
+
+    private func ended() {
+        phase = .ended
+        timer?.cancel()
+        timer = nil
+        certificates.removeChannel(of: self)
+        listener?.handshakes.remove(self)
+    }
+}
 #endif

@@ -1,131 +1,131 @@
 #if TLS
-    import NIOSSL
+import NIOSSL
 
-    /// A record of how BoringSSL verifies the certificate of the other end in one handshake.
-    ///
-    /// Only the deprecated callback of swift-nio-ssl shows which path was verified, and which certificate was refused.
-    /// The newer callbacks replace the verification instead. This one never accepts what BoringSSL has refused, except
-    /// in a trial, which has no other end.
-    final class Verification {
-        /// A certificate that was refused, and those that had been accepted by then.
-        struct Refusal {
-            let certificate: CertificateFields
-            let accepted: [CertificateFields]
+/// A record of how BoringSSL verifies the certificate of the other end in one handshake.
+///
+/// Only the deprecated callback of swift-nio-ssl shows which path was verified, and which certificate was refused.
+/// The newer callbacks replace the verification instead. This one never accepts what BoringSSL has refused, except
+/// in a trial, which has no other end.
+final class Verification {
+    /// A certificate that was refused, and those that had been accepted by then.
+    struct Refusal {
+        let certificate: CertificateFields
+        let accepted: [CertificateFields]
+    }
+
+    private let authorities: Authorities
+    /// Whether the other end is the server.
+    let isOfServer: Bool
+    /// Whether the handshake goes on after a refusal, to find all causes.
+    private let isTrial: Bool
+    /// The certificates that were accepted, the highest first.
+    private var accepted: [CertificateFields] = []
+    private var refusals: [Refusal] = []
+
+    init(_ authorities: Authorities, ofServer: Bool, isTrial: Bool = false) {
+        self.authorities = authorities
+        isOfServer = ofServer
+        self.isTrial = isTrial
+    }
+
+    /// Returns the handler for this end of the connection.
+    func makeHandler(_ context: NIOSSLContext) throws -> NIOSSLHandler {
+        try (self as any ObservedHandshake).handler(context)
+    }
+
+    fileprivate func record(_ result: NIOSSLVerificationResult, _ checked: NIOSSLCertificate)
+        -> NIOSSLVerificationResult
+    {
+        let certificate = CertificateFields(checked)
+        // If a required policy is missing, BoringSSL reports no certificate, and swift-nio-ssl traps.
+        guard result == .certificateVerified, !certificate.requiresPolicy else {
+            refusals.append(Refusal(certificate: certificate, accepted: accepted))
+            return isTrial && !certificate.requiresPolicy ? .certificateVerified : .failed
         }
+        accepted.append(certificate)
+        return .certificateVerified
+    }
 
-        private let authorities: Authorities
-        /// Whether the other end is the server.
-        let isOfServer: Bool
-        /// Whether the handshake goes on after a refusal, to find all causes.
-        private let isTrial: Bool
-        /// The certificates that were accepted, the highest first.
-        private var accepted: [CertificateFields] = []
-        private var refusals: [Refusal] = []
+    /// Returns the path from `leaf` to a trusted authority, as far as it is known.
+    func path(of leaf: CertificateFields) -> CertificatePath {
+        CertificatePath(leaf, verified: accepted, authorities)
+    }
 
-        init(_ authorities: Authorities, ofServer: Bool, isTrial: Bool = false) {
-            self.authorities = authorities
-            isOfServer = ofServer
-            self.isTrial = isTrial
+    /// Whether certificates were verified. In a resumed connection they are not.
+    var hasVerified: Bool { !accepted.isEmpty }
+
+    /// Returns why the certificate `leaf` was refused, as the end of a sentence about the other end.
+    func objection(to leaf: CertificateFields, at now: Int64) -> String {
+        let path = path(of: leaf)
+        guard let refusal = refusals.first else {
+            return path.objection(to: leaf, "has an extension that is not valid: issue it again")
         }
+        return path.invalidity(of: refusal.certificate, at: now) ?? cause(of: refusal, in: path)
+    }
 
-        /// Returns the handler for this end of the connection.
-        func makeHandler(_ context: NIOSSLContext) throws -> NIOSSLHandler {
-            try (self as any ObservedHandshake).handler(context)
+    /// Returns why a trial has refused the certificate `leaf`, apart from validity periods, or nil.
+    func lastingObjection(to leaf: CertificateFields, at now: Int64) -> String? {
+        // The validity period is the last thing that BoringSSL checks before it accepts a certificate.
+        let lasting = refusals.indices.first { position in
+            let certificate = refusals[position].certificate
+            let last = refusals.lastIndex { $0.certificate == certificate && !$0.accepted.contains(certificate) }
+            return certificate.isValid(at: now) || certificate.requiresPolicy || position != last
         }
+        return lasting.map { cause(of: refusals[$0], in: path(of: leaf)) }
+    }
 
-        fileprivate func record(_ result: NIOSSLVerificationResult, _ checked: NIOSSLCertificate)
-            -> NIOSSLVerificationResult
-        {
-            let certificate = CertificateFields(checked)
-            // If a required policy is missing, BoringSSL reports no certificate, and swift-nio-ssl traps.
-            guard result == .certificateVerified, !certificate.requiresPolicy else {
-                refusals.append(Refusal(certificate: certificate, accepted: accepted))
-                return isTrial && !certificate.requiresPolicy ? .certificateVerified : .failed
-            }
-            accepted.append(certificate)
-            return .certificateVerified
+    /// Finds the cause of a refusal, which the callback does not tell.
+    private func cause(of refusal: Refusal, in path: CertificatePath) -> String {
+        let refused = refusal.certificate
+        func which(_ defect: String) -> String { path.objection(to: refused, defect) }
+        if let defect = refused.defect(forServer: isOfServer, isLeaf: refused == path.leaf) { return which(defect) }
+        if refusal.accepted.contains(refused) {
+            return which("breaks the name constraints or the policies of its authority: use another authority")
         }
-
-        /// Returns the path from `leaf` to a trusted authority, as far as it is known.
-        func path(of leaf: CertificateFields) -> CertificatePath {
-            CertificatePath(leaf, verified: accepted, authorities)
+        // A root that the other end has sent along is not what is wrong.
+        func leafWhich(_ defect: String) -> String {
+            path.objection(to: refused.isSelfSigned ? path.leaf : refused, defect)
         }
-
-        /// Whether certificates were verified. In a resumed connection they are not.
-        var hasVerified: Bool { !accepted.isEmpty }
-
-        /// Returns why the certificate `leaf` was refused, as the end of a sentence about the other end.
-        func objection(to leaf: CertificateFields, at now: Int64) -> String {
-            let path = path(of: leaf)
-            guard let refusal = refusals.first else {
-                return path.objection(to: leaf, "has an extension that is not valid: issue it again")
-            }
-            return path.invalidity(of: refusal.certificate, at: now) ?? cause(of: refusal, in: path)
-        }
-
-        /// Returns why a trial has refused the certificate `leaf`, apart from validity periods, or nil.
-        func lastingObjection(to leaf: CertificateFields, at now: Int64) -> String? {
-            // The validity period is the last thing that BoringSSL checks before it accepts a certificate.
-            let lasting = refusals.indices.first { position in
-                let certificate = refusals[position].certificate
-                let last = refusals.lastIndex { $0.certificate == certificate && !$0.accepted.contains(certificate) }
-                return certificate.isValid(at: now) || certificate.requiresPolicy || position != last
-            }
-            return lasting.map { cause(of: refusals[$0], in: path(of: leaf)) }
-        }
-
-        /// Finds the cause of a refusal, which the callback does not tell.
-        private func cause(of refusal: Refusal, in path: CertificatePath) -> String {
-            let refused = refusal.certificate
-            func which(_ defect: String) -> String { path.objection(to: refused, defect) }
-            if let defect = refused.defect(forServer: isOfServer, isLeaf: refused == path.leaf) { return which(defect) }
-            if refusal.accepted.contains(refused) {
-                return which("breaks the name constraints or the policies of its authority: use another authority")
-            }
-            // A root that the other end has sent along is not what is wrong.
-            func leafWhich(_ defect: String) -> String {
-                path.objection(to: refused.isSelfSigned ? path.leaf : refused, defect)
-            }
-            let unknown = "no authority in \(authorities.file) has issued"
-            let name = CertificateFields.quoted(refused.issuer)
-            let namesakes = (refusal.accepted + authorities.certificates).filter { $0.subject == refused.issuer }
-            guard !namesakes.isEmpty else {
-                return leafWhich(
-                    "\(unknown): add its issuer \(name) to that file, or append it to the certificate if it is an "
-                        + "intermediate authority")
-            }
-            let otherSerial = leafWhich("names another serial number of the authority \(name): issue it again")
-            if refused != path.leaf, refused.isSelfSigned, namesakes.contains(where: { $0.key == refused.key }) {
-                return otherSerial
-            }
-            if let issuer = namesakes.first(where: { refused.names(issuer: $0) }) {
-                if !issuer.hasUsableKey || !issuer.isAuthority,
-                    let defect = issuer.defect(forServer: isOfServer, isLeaf: false)
-                {
-                    return path.objection(to: issuer, defect)
-                }
-                if refused != path.leaf, refused.limitsPathLength, refusal.accepted.isEmpty {
-                    return which("allows too few intermediate authorities: issue it with a greater pathlen")
-                }
-            } else if namesakes.contains(where: { refused.namesKey(of: $0) }) {
-                return otherSerial
-            }
+        let unknown = "no authority in \(authorities.file) has issued"
+        let name = CertificateFields.quoted(refused.issuer)
+        let namesakes = (refusal.accepted + authorities.certificates).filter { $0.subject == refused.issuer }
+        guard !namesakes.isEmpty else {
             return leafWhich(
-                "\(unknown): the authority \(name) there has another key, so add the one that has signed it")
+                "\(unknown): add its issuer \(name) to that file, or append it to the certificate if it is an "
+                    + "intermediate authority")
         }
-    }
-
-    /// A call through this protocol causes no warning about the deprecated initializers.
-    private protocol ObservedHandshake {
-        func handler(_ context: NIOSSLContext) throws -> NIOSSLHandler
-    }
-
-    extension Verification: ObservedHandshake {
-        @available(*, deprecated)
-        fileprivate func handler(_ context: NIOSSLContext) throws -> NIOSSLHandler {
-            let callback: NIOSSLVerificationCallback = { [self] in record($0, $1) }
-            guard isOfServer else { return try NIOSSLServerHandler(context: context, verificationCallback: callback) }
-            return try NIOSSLClientHandler(context: context, serverHostname: nil, verificationCallback: callback)
+        let otherSerial = leafWhich("names another serial number of the authority \(name): issue it again")
+        if refused != path.leaf, refused.isSelfSigned, namesakes.contains(where: { $0.key == refused.key }) {
+            return otherSerial
         }
+        if let issuer = namesakes.first(where: { refused.names(issuer: $0) }) {
+            if !issuer.hasUsableKey || !issuer.isAuthority,
+                let defect = issuer.defect(forServer: isOfServer, isLeaf: false)
+            {
+                return path.objection(to: issuer, defect)
+            }
+            if refused != path.leaf, refused.limitsPathLength, refusal.accepted.isEmpty {
+                return which("allows too few intermediate authorities: issue it with a greater pathlen")
+            }
+        } else if namesakes.contains(where: { refused.namesKey(of: $0) }) {
+            return otherSerial
+        }
+        return leafWhich(
+            "\(unknown): the authority \(name) there has another key, so add the one that has signed it")
     }
+}
+
+/// A call through this protocol causes no warning about the deprecated initializers.
+private protocol ObservedHandshake {
+    func handler(_ context: NIOSSLContext) throws -> NIOSSLHandler
+}
+
+extension Verification: ObservedHandshake {
+    @available(*, deprecated)
+    fileprivate func handler(_ context: NIOSSLContext) throws -> NIOSSLHandler {
+        let callback: NIOSSLVerificationCallback = { [self] in record($0, $1) }
+        guard isOfServer else { return try NIOSSLServerHandler(context: context, verificationCallback: callback) }
+        return try NIOSSLClientHandler(context: context, serverHostname: nil, verificationCallback: callback)
+    }
+}
 #endif

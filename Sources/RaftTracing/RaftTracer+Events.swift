@@ -5,21 +5,21 @@ extension RaftTracer {
     /// The lowest level that is compiled into the program, or nil if no level is.
     package static var compiledLevel: TraceLevel? {
         #if MaxTraceLevelNone
-            nil
+        nil
         #elseif MaxTraceLevelCritical
-            .critical
+        .critical
         #elseif MaxTraceLevelError
-            .error
+        .error
         #elseif MaxTraceLevelWarning
-            .warning
+        .warning
         #elseif MaxTraceLevelNotice
-            .notice
+        .notice
         #elseif MaxTraceLevelInfo
-            .info
+        .info
         #elseif MaxTraceLevelDebug
-            .debug
+        .debug
         #else
-            .trace
+        .trace
         #endif
     }
 
@@ -29,21 +29,21 @@ extension RaftTracer {
     @inlinable
     public static func isCompiledIn(_ level: TraceLevel) -> Bool {
         #if MaxTraceLevelNone
-            false
+        false
         #elseif MaxTraceLevelCritical
-            level >= .critical
+        level >= .critical
         #elseif MaxTraceLevelError
-            level >= .error
+        level >= .error
         #elseif MaxTraceLevelWarning
-            level >= .warning
+        level >= .warning
         #elseif MaxTraceLevelNotice
-            level >= .notice
+        level >= .notice
         #elseif MaxTraceLevelInfo
-            level >= .info
+        level >= .info
         #elseif MaxTraceLevelDebug
-            level >= .debug
+        level >= .debug
         #else
-            true
+        true
         #endif
     }
 
@@ -59,12 +59,12 @@ extension RaftTracer {
     ) {
         #if !(MaxTraceLevelDebug || MaxTraceLevelInfo || MaxTraceLevelNotice || MaxTraceLevelWarning
             || MaxTraceLevelError || MaxTraceLevelCritical || MaxTraceLevelNone)
-            if isEnabled(.trace) {
-                record(
-                    kind, level: .trace, message: isSinkEnabled(.trace) ? message() : nil, fields: fields().span,
-                    file: file,
-                    line: line, function: function)
-            }
+        if isEnabled(.trace) {
+            record(
+                kind, level: .trace, message: isSinkEnabled(.trace) ? message() : nil, fields: fields().span,
+                file: file,
+                line: line, function: function)
+        }
         #endif
     }
 
@@ -80,12 +80,12 @@ extension RaftTracer {
     ) {
         #if !(MaxTraceLevelInfo || MaxTraceLevelNotice || MaxTraceLevelWarning || MaxTraceLevelError
             || MaxTraceLevelCritical || MaxTraceLevelNone)
-            if isEnabled(.debug) {
-                record(
-                    kind, level: .debug, message: isSinkEnabled(.debug) ? message() : nil, fields: fields().span,
-                    file: file,
-                    line: line, function: function)
-            }
+        if isEnabled(.debug) {
+            record(
+                kind, level: .debug, message: isSinkEnabled(.debug) ? message() : nil, fields: fields().span,
+                file: file,
+                line: line, function: function)
+        }
         #endif
     }
 
@@ -101,12 +101,12 @@ extension RaftTracer {
     ) {
         #if !(MaxTraceLevelNotice || MaxTraceLevelWarning || MaxTraceLevelError || MaxTraceLevelCritical
             || MaxTraceLevelNone)
-            if isEnabled(.info) {
-                record(
-                    kind, level: .info, message: isSinkEnabled(.info) ? message() : nil, fields: fields().span,
-                    file: file,
-                    line: line, function: function)
-            }
+        if isEnabled(.info) {
+            record(
+                kind, level: .info, message: isSinkEnabled(.info) ? message() : nil, fields: fields().span,
+                file: file,
+                line: line, function: function)
+        }
         #endif
     }
 
@@ -121,12 +121,12 @@ extension RaftTracer {
         function: String = #function
     ) {
         #if !(MaxTraceLevelWarning || MaxTraceLevelError || MaxTraceLevelCritical || MaxTraceLevelNone)
-            if isEnabled(.notice) {
-                record(
-                    kind, level: .notice, message: isSinkEnabled(.notice) ? message() : nil, fields: fields().span,
-                    file: file,
-                    line: line, function: function)
-            }
+        if isEnabled(.notice) {
+            record(
+                kind, level: .notice, message: isSinkEnabled(.notice) ? message() : nil, fields: fields().span,
+                file: file,
+                line: line, function: function)
+        }
         #endif
     }
 
@@ -141,12 +141,12 @@ extension RaftTracer {
         function: String = #function
     ) {
         #if !(MaxTraceLevelError || MaxTraceLevelCritical || MaxTraceLevelNone)
-            if isEnabled(.warning) {
-                record(
-                    kind, level: .warning, message: isSinkEnabled(.warning) ? message() : nil, fields: fields().span,
-                    file: file,
-                    line: line, function: function)
-            }
+        if isEnabled(.warning) {
+            record(
+                kind, level: .warning, message: isSinkEnabled(.warning) ? message() : nil, fields: fields().span,
+                file: file,
+                line: line, function: function)
+        }
         #endif
     }
 
@@ -161,12 +161,12 @@ extension RaftTracer {
         function: String = #function
     ) {
         #if !(MaxTraceLevelCritical || MaxTraceLevelNone)
-            if isEnabled(.error) {
-                record(
-                    kind, level: .error, message: isSinkEnabled(.error) ? message() : nil, fields: fields().span,
-                    file: file,
-                    line: line, function: function)
-            }
+        if isEnabled(.error) {
+            record(
+                kind, level: .error, message: isSinkEnabled(.error) ? message() : nil, fields: fields().span,
+                file: file,
+                line: line, function: function)
+        }
         #endif
     }
 
@@ -181,12 +181,12 @@ extension RaftTracer {
         function: String = #function
     ) {
         #if !(MaxTraceLevelNone)
-            if isEnabled(.critical) {
-                record(
-                    kind, level: .critical, message: isSinkEnabled(.critical) ? message() : nil, fields: fields().span,
-                    file: file,
-                    line: line, function: function)
-            }
+        if isEnabled(.critical) {
+            record(
+                kind, level: .critical, message: isSinkEnabled(.critical) ? message() : nil, fields: fields().span,
+                file: file,
+                line: line, function: function)
+        }
         #endif
     }
 

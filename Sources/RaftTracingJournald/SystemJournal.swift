@@ -1,7 +1,7 @@
 internal import Glibc
 
 #if Journald
-    internal import CSystemd
+internal import CSystemd
 #endif
 
 /// The journal of this host, accessed through libsystemd.
@@ -11,31 +11,31 @@ struct SystemJournal: JournalWriter {
     /// Whether this build has libsystemd, and journald's socket exists.
     static var isAvailable: Bool {
         #if Journald
-            access(socket, W_OK) == 0
+        access(socket, W_OK) == 0
         #else
-            false
+        false
         #endif
     }
 
     /// Writes a record, and returns false if there is no journal. Blocks while journald does not respond.
     func write(_ record: JournalRecord) -> Bool {
         #if Journald
-            // Without journald's socket, libsystemd reports success and drops the record. The socket can disappear at
-            // any time, so it is checked for each record. This takes about one microsecond; the record takes about
-            // twenty.
-            guard Self.isAvailable else { return false }
-            return record.bytes.withUnsafeBytes { bytes -> Bool in
-                guard let base = bytes.baseAddress else { return false }
-                var start = 0
-                let items = record.ends.map { end -> iovec in
-                    defer { start = end }
-                    // libsystemd only reads the memory, but iovec needs a mutable pointer.
-                    return iovec(iov_base: UnsafeMutableRawPointer(mutating: base + start), iov_len: end - start)
-                }
-                return sd_journal_sendv(items, CInt(items.count)) >= 0
+        // Without journald's socket, libsystemd reports success and drops the record. The socket can disappear at
+        // any time, so it is checked for each record. This takes about one microsecond; the record takes about
+        // twenty.
+        guard Self.isAvailable else { return false }
+        return record.bytes.withUnsafeBytes { bytes -> Bool in
+            guard let base = bytes.baseAddress else { return false }
+            var start = 0
+            let items = record.ends.map { end -> iovec in
+                defer { start = end }
+                // libsystemd only reads the memory, but iovec needs a mutable pointer.
+                return iovec(iov_base: UnsafeMutableRawPointer(mutating: base + start), iov_len: end - start)
             }
+            return sd_journal_sendv(items, CInt(items.count)) >= 0
+        }
         #else
-            false
+        false
         #endif
     }
 }

@@ -2,9 +2,9 @@ import RaftCore
 import RaftDaemon
 
 #if SQLite
-    import RaftSQL
+import RaftSQL
 #else
-    import RaftKeyValue
+import RaftKeyValue
 #endif
 
 extension RaftModule {
@@ -22,23 +22,23 @@ extension RaftModule {
                 default: [], summary: "Entries that are refused without being run; must be the same on every member"),
         ]
         #if SQLite
-            return .machine("sql", settings: settings) { context in
-                guard let directory = try? context.dataDirectory() else {
-                    throw ConfigurationProblem(
-                        "node.data", "is not given, but the state machine sql keeps its database there: set it")
-                }
-                var options = SQLMachine.Options()
-                options.queryTimeout = try context.duration("queryTimeout")
-                options.maximumMemory = try context.bytes("maximumMemory")
-                options.refusedEntries = Set(
-                    try context.list("refuseEntries").compactMap { UInt64($0).map { LogIndex($0) } })
-                return SQLMachine(at: directory + "/state.sqlite", options: options)
-            }
-        #else
-            return .machine("sql", settings: settings) { _ -> KeyValueMachine in
+        return .machine("sql", settings: settings) { context in
+            guard let directory = try? context.dataDirectory() else {
                 throw ConfigurationProblem(
-                    "machine.module", "is sql, which this raftd lacks: build it with --traits default,SQLite")
+                    "node.data", "is not given, but the state machine sql keeps its database there: set it")
             }
+            var options = SQLMachine.Options()
+            options.queryTimeout = try context.duration("queryTimeout")
+            options.maximumMemory = try context.bytes("maximumMemory")
+            options.refusedEntries = Set(
+                try context.list("refuseEntries").compactMap { UInt64($0).map { LogIndex($0) } })
+            return SQLMachine(at: directory + "/state.sqlite", options: options)
+        }
+        #else
+        return .machine("sql", settings: settings) { _ -> KeyValueMachine in
+            throw ConfigurationProblem(
+                "machine.module", "is sql, which this raftd lacks: build it with --traits default,SQLite")
+        }
         #endif
     }
 }

@@ -43,12 +43,12 @@ struct ReadmeTests {
     }
 
     #if SQLite
-        @Test("The example with SQLite prints what it says, and keeps its state")
-        func notes() async throws {
-            let (first, second) = (#"["hello"]"#, #"["hello", "hello"]"#)
-            #expect(try text(of: "README.md").contains("SQLite NotesExample` prints `\(first)`"))
-            #expect(try await runTwice("NotesExample") == "\(first)\n\(second)\n")
-        }
+    @Test("The example with SQLite prints what it says, and keeps its state")
+    func notes() async throws {
+        let (first, second) = (#"["hello"]"#, #"["hello", "hello"]"#)
+        #expect(try text(of: "README.md").contains("SQLite NotesExample` prints `\(first)`"))
+        #expect(try await runTwice("NotesExample") == "\(first)\n\(second)\n")
+    }
     #endif
 
     @Test("The settings for one node in the tutorial are accepted by the program")

@@ -24,10 +24,10 @@ struct EtcdSettingsTests {
         let section = #"gateways: { etcd: { listen: ["tcp:127.0.0.1:2379"] } }"#
         #expect(try configuration("").gateways.isEmpty)
         #if Etcd
-            #expect(try configuration(section).gateways == ["etcd"])
+        #expect(try configuration(section).gateways == ["etcd"])
         #else
-            let error = #expect(throws: (any Error).self) { try configuration(section) }
-            #expect(error.map { "\($0)" }?.hasSuffix("build it with --traits default,Etcd") == true)
+        let error = #expect(throws: (any Error).self) { try configuration(section) }
+        #expect(error.map { "\($0)" }?.hasSuffix("build it with --traits default,Etcd") == true)
         #endif
     }
 

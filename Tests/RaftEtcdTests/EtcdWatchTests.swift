@@ -1,176 +1,176 @@
 #if Etcd
-    import Foundation
-    import NIOCore
-    import NIOEmbedded
-    import NIOHPACK
-    import RaftCore
-    import RaftKeyValue
-    import RaftTesting
-    import SwiftProtobuf
-    import Testing
+import Foundation
+import NIOCore
+import NIOEmbedded
+import NIOHPACK
+import RaftCore
+import RaftKeyValue
+import RaftTesting
+import SwiftProtobuf
+import Testing
 
-    @testable import RaftEtcd
+@testable import RaftEtcd
 
-    @Suite("Watches of etcd's API")
-    struct EtcdWatchTests {
-        private let progress = PBWatch.with { $0.progressRequest = PBEmpty() }
-        private let large = String(repeating: "v", count: 50_000)
+@Suite("Watches of etcd's API")
+struct EtcdWatchTests {
+    private let progress = PBWatch.with { $0.progressRequest = PBEmpty() }
+    private let large = String(repeating: "v", count: 50_000)
 
-        private func watch(_ client: Client, with change: (inout PBWatchCreate) -> Void = { _ in }) throws
-            -> ClientStream
-        {
+    private func watch(_ client: Client, with change: (inout PBWatchCreate) -> Void = { _ in }) throws
+        -> ClientStream
+    {
+        let stream = try client.open("Watch/Watch")
+        var request = PBWatch.with { ($0.createRequest.key, $0.createRequest.rangeEnd) = (data("a"), data("z")) }
+        change(&request.createRequest)
+        try stream.send(request)
+        #expect(try stream.replies().map(\.created) == [true])
+        return stream
+    }
+
+    private func revisions(_ replies: [PBWatchReply]) -> [Int64] { replies.flatMap(\.events).map(\.kv.modRevision) }
+
+    @Test("A slow stream holds little memory, delays no other, misses nothing, and gets progress after its events")
+    func slowStream() throws {
+        try EmbeddedGateway.run { gateway, client in
+            let (slow, fast) = (try watch(client), try watch(client))
+            slow.reads = false
+            for _ in 2...21 { try client.put("a", large) }
+            try slow.send(progress)
+            #expect(revisions(try fast.replies()) == Array(2...21))
+            #expect(gateway.server.unsentBytes < 3 * large.count)
+            slow.reads = true
+            let replies = try slow.replies()
+            #expect(revisions(replies) == Array(2...21))
+            #expect(replies.map(\.watchID).firstIndex(of: -1) == replies.count - 1)
+            #expect(replies.last?.header.revision == 21)
+        }
+    }
+
+    @Test("A watch that is behind a compaction is cancelled, and one that is not goes on")
+    func compaction() throws {
+        try EmbeddedGateway.run { _, client in
+            let (slow, fast) = (try watch(client), try watch(client))
+            slow.reads = false
+            for _ in 2...9 { try client.put("a", large) }
+            try client.call("KV/Compact", PBAtRevision.with { $0.revision = 9 })
+            try client.put("a")
+            slow.reads = true
+            let last = try #require(try slow.replies().last)
+            #expect(last.canceled && last.compactRevision == 9)
+            #expect(revisions(try fast.replies()) == Array(2...10))
+        }
+    }
+
+    @Test("Before a graceful stop, a watch is told how far it has come, unless its client knows that")
+    func lastProgress() throws {
+        try EmbeddedGateway.run { _, client in
+            let quiet = try watch(client) { $0.key = data("b") }
+            let future = try watch(client) { $0.startRevision = 22 }
+            let busy = try watch(client)
+            let slow = try watch(client)
+            slow.reads = false
+            for _ in 2...21 { try client.put("a", large) }
+            #expect(revisions(try busy.replies()) == Array(2...21))
+            client.socket.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+            #expect(try quiet.replies().map { [$0.watchID, $0.header.revision] } == [[0, 21]])
+            #expect(quiet.failure == .stopped)
+            for stream in [future, busy] { #expect(try stream.replies().isEmpty) }
+            slow.reads = true
+            #expect(try slow.replies().allSatisfy { !$0.events.isEmpty })
+        }
+    }
+
+    @Test("A new watch that requires a leader waits for an election, but not for a lost quorum")
+    func election() throws {
+        try EmbeddedGateway.run { gateway, client in
+            var status = gateway.cluster.status()
+            status.leader = nil
+            gateway.server.node.take(status)
+            let early = try client.open("Watch/Watch", headers: ["hasleader": "true"])
+            #expect(early.failure == nil)
+            gateway.advance(by: .seconds(4))
+            #expect(early.failure == .noLeader)
+            #expect(try client.open("Watch/Watch", headers: ["hasleader": "true"]).failure == .noLeader)
+        }
+    }
+
+    @Test("Progress goes only to quiet watches, and to none that starts in the future")
+    func progressRules() throws {
+        try EmbeddedGateway.run(with: { $0.progressInterval = .seconds(5) }) { gateway, client in
+            let busy = try watch(client) { $0.progressNotify = true }
+            let quiet = try watch(client) { ($0.progressNotify, $0.key) = (true, data("b")) }
+            let future = try watch(client) { ($0.progressNotify, $0.startRevision) = (true, 4) }
+            let empty = try client.open("Watch/Watch")
+            try client.put("a")
+            for stream in [future, empty] { try stream.send(progress) }
+            gateway.advance(by: .seconds(5))
+            #expect(try busy.replies().map(\.events.count) == [1])
+            #expect(try quiet.replies().map(\.header.revision) == [2])
+            #expect(try future.replies().isEmpty && empty.replies().isEmpty)
+        }
+    }
+
+    @Test("A watch goes on after the node was overloaded")
+    func overload() throws {
+        try EmbeddedGateway.run { gateway, client in
+            let stream = try watch(client)
+            gateway.cluster.failure = RaftError(.overloaded, "test")
+            try stream.send(progress)
+            #expect(stream.failure == nil)
+            gateway.cluster.failure = nil
+            gateway.advance(by: .seconds(1))
+            #expect(try stream.replies().map(\.watchID) == [-1])
+        }
+    }
+
+    @Test("A large revision is split only for a watch that allows fragments")
+    func fragments() throws {
+        try EmbeddedGateway.run(with: { $0.maximumRequestBytes = 120_000 }) { _, client in
+            for key in ["a", "b", "c", "d", "e"] { try client.put(key, large) }
+            let whole = try watch(client) { $0.prevKv = true }
+            let split = try watch(client) { ($0.prevKv, $0.fragment) = (true, true) }
+            try client.call("KV/DeleteRange", PBDelete.with { ($0.key, $0.rangeEnd) = (data("a"), data("z")) })
+            #expect(try whole.replies().map(\.events.count) == [5])
+            let parts = try split.replies()
+            #expect(parts.map(\.events.count) == [2, 2, 1] && parts.map(\.fragment) == [true, true, false])
+        }
+    }
+
+    @Test("Many watches are created in order on one stream, up to its limit")
+    func manyWatches() throws {
+        try EmbeddedGateway.run(with: { $0.limits.watchBytesOfConnection = 600 * 513 }) { _, client in
             let stream = try client.open("Watch/Watch")
-            var request = PBWatch.with { ($0.createRequest.key, $0.createRequest.rangeEnd) = (data("a"), data("z")) }
-            change(&request.createRequest)
-            try stream.send(request)
-            #expect(try stream.replies().map(\.created) == [true])
-            return stream
+            for _ in 0...600 { try stream.send(PBWatch.with { $0.createRequest.key = data("a") }) }
+            #expect(try stream.replies().map(\.watchID) == Array(0..<600) + [-1])
+            try client.put("a")
+            #expect(try stream.replies().map(\.watchID).sorted() == Array(0..<600))
         }
+    }
 
-        private func revisions(_ replies: [PBWatchReply]) -> [Int64] { replies.flatMap(\.events).map(\.kv.modRevision) }
-
-        @Test("A slow stream holds little memory, delays no other, misses nothing, and gets progress after its events")
-        func slowStream() throws {
-            try EmbeddedGateway.run { gateway, client in
-                let (slow, fast) = (try watch(client), try watch(client))
-                slow.reads = false
-                for _ in 2...21 { try client.put("a", large) }
-                try slow.send(progress)
-                #expect(revisions(try fast.replies()) == Array(2...21))
-                #expect(gateway.server.unsentBytes < 3 * large.count)
-                slow.reads = true
-                let replies = try slow.replies()
-                #expect(revisions(replies) == Array(2...21))
-                #expect(replies.map(\.watchID).firstIndex(of: -1) == replies.count - 1)
-                #expect(replies.last?.header.revision == 21)
-            }
-        }
-
-        @Test("A watch that is behind a compaction is cancelled, and one that is not goes on")
-        func compaction() throws {
-            try EmbeddedGateway.run { _, client in
-                let (slow, fast) = (try watch(client), try watch(client))
-                slow.reads = false
-                for _ in 2...9 { try client.put("a", large) }
-                try client.call("KV/Compact", PBAtRevision.with { $0.revision = 9 })
-                try client.put("a")
-                slow.reads = true
-                let last = try #require(try slow.replies().last)
-                #expect(last.canceled && last.compactRevision == 9)
-                #expect(revisions(try fast.replies()) == Array(2...10))
-            }
-        }
-
-        @Test("Before a graceful stop, a watch is told how far it has come, unless its client knows that")
-        func lastProgress() throws {
-            try EmbeddedGateway.run { _, client in
-                let quiet = try watch(client) { $0.key = data("b") }
-                let future = try watch(client) { $0.startRevision = 22 }
-                let busy = try watch(client)
-                let slow = try watch(client)
-                slow.reads = false
-                for _ in 2...21 { try client.put("a", large) }
-                #expect(revisions(try busy.replies()) == Array(2...21))
-                client.socket.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
-                #expect(try quiet.replies().map { [$0.watchID, $0.header.revision] } == [[0, 21]])
-                #expect(quiet.failure == .stopped)
-                for stream in [future, busy] { #expect(try stream.replies().isEmpty) }
-                slow.reads = true
-                #expect(try slow.replies().allSatisfy { !$0.events.isEmpty })
-            }
-        }
-
-        @Test("A new watch that requires a leader waits for an election, but not for a lost quorum")
-        func election() throws {
-            try EmbeddedGateway.run { gateway, client in
-                var status = gateway.cluster.status()
-                status.leader = nil
-                gateway.server.node.take(status)
-                let early = try client.open("Watch/Watch", headers: ["hasleader": "true"])
-                #expect(early.failure == nil)
-                gateway.advance(by: .seconds(4))
-                #expect(early.failure == .noLeader)
-                #expect(try client.open("Watch/Watch", headers: ["hasleader": "true"]).failure == .noLeader)
-            }
-        }
-
-        @Test("Progress goes only to quiet watches, and to none that starts in the future")
-        func progressRules() throws {
-            try EmbeddedGateway.run(with: { $0.progressInterval = .seconds(5) }) { gateway, client in
-                let busy = try watch(client) { $0.progressNotify = true }
-                let quiet = try watch(client) { ($0.progressNotify, $0.key) = (true, data("b")) }
-                let future = try watch(client) { ($0.progressNotify, $0.startRevision) = (true, 4) }
-                let empty = try client.open("Watch/Watch")
-                try client.put("a")
-                for stream in [future, empty] { try stream.send(progress) }
-                gateway.advance(by: .seconds(5))
-                #expect(try busy.replies().map(\.events.count) == [1])
-                #expect(try quiet.replies().map(\.header.revision) == [2])
-                #expect(try future.replies().isEmpty && empty.replies().isEmpty)
-            }
-        }
-
-        @Test("A watch goes on after the node was overloaded")
-        func overload() throws {
-            try EmbeddedGateway.run { gateway, client in
-                let stream = try watch(client)
-                gateway.cluster.failure = RaftError(.overloaded, "test")
-                try stream.send(progress)
-                #expect(stream.failure == nil)
-                gateway.cluster.failure = nil
-                gateway.advance(by: .seconds(1))
-                #expect(try stream.replies().map(\.watchID) == [-1])
-            }
-        }
-
-        @Test("A large revision is split only for a watch that allows fragments")
-        func fragments() throws {
-            try EmbeddedGateway.run(with: { $0.maximumRequestBytes = 120_000 }) { _, client in
-                for key in ["a", "b", "c", "d", "e"] { try client.put(key, large) }
-                let whole = try watch(client) { $0.prevKv = true }
-                let split = try watch(client) { ($0.prevKv, $0.fragment) = (true, true) }
-                try client.call("KV/DeleteRange", PBDelete.with { ($0.key, $0.rangeEnd) = (data("a"), data("z")) })
-                #expect(try whole.replies().map(\.events.count) == [5])
-                let parts = try split.replies()
-                #expect(parts.map(\.events.count) == [2, 2, 1] && parts.map(\.fragment) == [true, true, false])
-            }
-        }
-
-        @Test("Many watches are created in order on one stream, up to its limit")
-        func manyWatches() throws {
-            try EmbeddedGateway.run(with: { $0.limits.watchBytesOfConnection = 600 * 513 }) { _, client in
-                let stream = try client.open("Watch/Watch")
-                for _ in 0...600 { try stream.send(PBWatch.with { $0.createRequest.key = data("a") }) }
-                #expect(try stream.replies().map(\.watchID) == Array(0..<600) + [-1])
-                try client.put("a")
-                #expect(try stream.replies().map(\.watchID).sorted() == Array(0..<600))
-            }
-        }
-
-        @Test("The index finds exactly the spans that contain a key")
-        func index() throws {
-            try EmbeddedGateway.run { gateway, client in
-                let call = Call(1, RequestHead(), on: Connection(client.socket, role: .read, in: gateway.server))
-                defer { call.close() }
-                let group = WatchGroup(of: call, in: gateway.server.watches)
-                var (index, watchers, random) = (SpanIndex(), [Watcher](), SeededRandom(seed: 1))
-                for _ in 0..<300 {
-                    let key = UInt8.random(in: 1...40, using: &random)
-                    let ends: [[UInt8]] = [[], [0], [key + 1], [key + 3], [key + 9]]
-                    let end = ends.randomElement(using: &random) ?? []
-                    watchers.append(Watcher(KeySpan(key: [key], rangeEnd: end), from: 1, in: group))
-                    index.insert(watchers[watchers.count - 1])
-                    if key % 3 == 0 {
-                        index.remove(watchers.remove(at: Int.random(in: watchers.indices, using: &random)))
-                    }
-                    var found: [SpanIndex.Group] = []
-                    index.findGroups(of: [41 - key], into: &found)
-                    let expected = watchers.filter { $0.span.contains([41 - key]) }
-                    #expect(
-                        found.flatMap(\.watchers).map(ObjectIdentifier.init).sorted()
-                            == expected.map(ObjectIdentifier.init).sorted())
+    @Test("The index finds exactly the spans that contain a key")
+    func index() throws {
+        try EmbeddedGateway.run { gateway, client in
+            let call = Call(1, RequestHead(), on: Connection(client.socket, role: .read, in: gateway.server))
+            defer { call.close() }
+            let group = WatchGroup(of: call, in: gateway.server.watches)
+            var (index, watchers, random) = (SpanIndex(), [Watcher](), SeededRandom(seed: 1))
+            for _ in 0..<300 {
+                let key = UInt8.random(in: 1...40, using: &random)
+                let ends: [[UInt8]] = [[], [0], [key + 1], [key + 3], [key + 9]]
+                let end = ends.randomElement(using: &random) ?? []
+                watchers.append(Watcher(KeySpan(key: [key], rangeEnd: end), from: 1, in: group))
+                index.insert(watchers[watchers.count - 1])
+                if key % 3 == 0 {
+                    index.remove(watchers.remove(at: Int.random(in: watchers.indices, using: &random)))
                 }
+                var found: [SpanIndex.Group] = []
+                index.findGroups(of: [41 - key], into: &found)
+                let expected = watchers.filter { $0.span.contains([41 - key]) }
+                #expect(
+                    found.flatMap(\.watchers).map(ObjectIdentifier.init).sorted()
+                        == expected.map(ObjectIdentifier.init).sorted())
             }
         }
     }
+}
 #endif

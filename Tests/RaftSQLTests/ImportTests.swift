@@ -1,87 +1,87 @@
 #if SQLite
-    import RaftCore
-    import TestHelpers
-    import Testing
+import RaftCore
+import TestHelpers
+import Testing
 
-    @_spi(SQLiteStore) @testable import RaftSQL
+@_spi(SQLiteStore) @testable import RaftSQL
 
-    @Suite("Existing databases in the state machine sql")
-    struct ImportTests {
-        /// Returns a state machine with the content of an ordinary database file.
-        private func imported(_ script: String) throws -> Bench {
-            let directory = try TemporaryDirectory()
-            let file = directory.path + "/old.db"
-            try RawConnection(":memory:", isReadOnly: false).execute("VACUUM INTO '\(file)'")
-            try RawConnection(file, isReadOnly: false).execute(script)
-            let importer = SQLMachine(at: directory.path + "/new/db")
-            try #require(importer.canImport(file))
-            var state = try bytes { try importer.importedState(from: file).write(to: $0) }[...]
-            let bench = try Bench()
-            let source = SnapshotSource(count: UInt64(state.count)) { count in
-                defer { state = state.dropFirst(count) }
-                return Array(state.prefix(count))
-            }
-            try bench.machine.install(source, records: [])
-            withExtendedLifetime(directory) {}
-            return bench
+@Suite("Existing databases in the state machine sql")
+struct ImportTests {
+    /// Returns a state machine with the content of an ordinary database file.
+    private func imported(_ script: String) throws -> Bench {
+        let directory = try TemporaryDirectory()
+        let file = directory.path + "/old.db"
+        try RawConnection(":memory:", isReadOnly: false).execute("VACUUM INTO '\(file)'")
+        try RawConnection(file, isReadOnly: false).execute(script)
+        let importer = SQLMachine(at: directory.path + "/new/db")
+        try #require(importer.canImport(file))
+        var state = try bytes { try importer.importedState(from: file).write(to: $0) }[...]
+        let bench = try Bench()
+        let source = SnapshotSource(count: UInt64(state.count)) { count in
+            defer { state = state.dropFirst(count) }
+            return Array(state.prefix(count))
         }
-
-        @Test("An existing database comes in with its rows, row ids, counters and full-text index")
-        func importing() throws {
-            let bench = try imported(
-                """
-                PRAGMA page_size = 1024; PRAGMA auto_vacuum = FULL; VACUUM; PRAGMA journal_mode = WAL;
-                PRAGMA user_version = 5;
-                CREATE TABLE t (a DEFAULT 'UTC' CHECK (a <> ''), b REFERENCES missing);
-                INSERT INTO t (rowid, a, b) VALUES (40, '_raft', 1);
-                CREATE TABLE n (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO n VALUES (7); DELETE FROM n;
-                CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('old words');
-                CREATE TRIGGER r AFTER INSERT ON n BEGIN INSERT INTO f VALUES ('new words'); END;
-                CREATE VIEW v AS SELECT sin(0); CREATE INDEX i ON t (a); ANALYZE
-                """)
-            #expect(try bench.execute("INSERT INTO n DEFAULT VALUES")[0].lastRowID == 8)
-            #expect(try bench.rows("SELECT rowid, a FROM t; SELECT count(*) FROM f('words')") == [[40, "_raft"], [2]])
-            #expect(try bench.rows("PRAGMA user_version; PRAGMA page_size; PRAGMA auto_vacuum") == [[5], [4096], [0]])
-            #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name GLOB '*stat*'") == [])
-        }
-
-        @Test("An import names everything in the schema that the rules refuse, each once")
-        func refusedSchema() throws {
-            let error = try #require(throws: StorageError.self) {
-                try imported(
-                    """
-                    CREATE TABLE good (a); CREATE TABLE _raft_own (a); CREATE INDEX its ON _raft_own (a);
-                    CREATE TABLE json_each (a); CREATE TABLE quoted (a CHECK (a <> "b"));
-                    CREATE TABLE zone (a DEFAULT (datetime('now', 'localtime'))); CREATE TABLE own (a DEFAULT (uuid()));
-                    CREATE VIRTUAL TABLE old USING fts4(a); CREATE INDEX rounded ON good (sin(a));
-                    CREATE VIEW local AS SELECT date(a, 'localtime') FROM good; CREATE VIEW stale AS SELECT * FROM gone;
-                    CREATE TRIGGER power AFTER UPDATE OF a ON good BEGIN SELECT pow(2, 3); END;
-                    CREATE TRIGGER fine AFTER UPDATE ON good BEGIN SELECT 'utc'; END
-                    """)
-            }
-            let named = error.message.split(separator: "\n  ").dropFirst().map { String($0.prefix { $0 != ":" }) }
-            #expect(
-                named.sorted() == [
-                    "index rounded", "table _raft_own", "table json_each", "table own", "table quoted", "table zone",
-                    "trigger power", "view local", "virtual table old",
-                ], "\(error)")
-        }
-
-        @Test(
-            "An import refuses rows that would later halt or split the members",
-            arguments: [
-                ("INSERT INTO t (rowid) VALUES (9223372036854775807)", "at random"),
-                ("INSERT INTO t (a) VALUES (zeroblob(5000000))", "a value has more"),
-                (
-                    """
-                    INSERT INTO t VALUES (1, 2); CREATE INDEX i ON t (a); PRAGMA writable_schema = ON;
-                    UPDATE sqlite_master SET sql = 'CREATE INDEX i ON t (b)' WHERE name = 'i'
-                    """, "missing from index i"
-                ),
-            ])
-        func refusedRows(change: String, reason: String) throws {
-            let error = try #require(throws: StorageError.self) { try imported("CREATE TABLE t (a, b); \(change)") }
-            #expect(error.message.contains(reason))
-        }
+        try bench.machine.install(source, records: [])
+        withExtendedLifetime(directory) {}
+        return bench
     }
+
+    @Test("An existing database comes in with its rows, row ids, counters and full-text index")
+    func importing() throws {
+        let bench = try imported(
+            """
+            PRAGMA page_size = 1024; PRAGMA auto_vacuum = FULL; VACUUM; PRAGMA journal_mode = WAL;
+            PRAGMA user_version = 5;
+            CREATE TABLE t (a DEFAULT 'UTC' CHECK (a <> ''), b REFERENCES missing);
+            INSERT INTO t (rowid, a, b) VALUES (40, '_raft', 1);
+            CREATE TABLE n (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO n VALUES (7); DELETE FROM n;
+            CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('old words');
+            CREATE TRIGGER r AFTER INSERT ON n BEGIN INSERT INTO f VALUES ('new words'); END;
+            CREATE VIEW v AS SELECT sin(0); CREATE INDEX i ON t (a); ANALYZE
+            """)
+        #expect(try bench.execute("INSERT INTO n DEFAULT VALUES")[0].lastRowID == 8)
+        #expect(try bench.rows("SELECT rowid, a FROM t; SELECT count(*) FROM f('words')") == [[40, "_raft"], [2]])
+        #expect(try bench.rows("PRAGMA user_version; PRAGMA page_size; PRAGMA auto_vacuum") == [[5], [4096], [0]])
+        #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name GLOB '*stat*'") == [])
+    }
+
+    @Test("An import names everything in the schema that the rules refuse, each once")
+    func refusedSchema() throws {
+        let error = try #require(throws: StorageError.self) {
+            try imported(
+                """
+                CREATE TABLE good (a); CREATE TABLE _raft_own (a); CREATE INDEX its ON _raft_own (a);
+                CREATE TABLE json_each (a); CREATE TABLE quoted (a CHECK (a <> "b"));
+                CREATE TABLE zone (a DEFAULT (datetime('now', 'localtime'))); CREATE TABLE own (a DEFAULT (uuid()));
+                CREATE VIRTUAL TABLE old USING fts4(a); CREATE INDEX rounded ON good (sin(a));
+                CREATE VIEW local AS SELECT date(a, 'localtime') FROM good; CREATE VIEW stale AS SELECT * FROM gone;
+                CREATE TRIGGER power AFTER UPDATE OF a ON good BEGIN SELECT pow(2, 3); END;
+                CREATE TRIGGER fine AFTER UPDATE ON good BEGIN SELECT 'utc'; END
+                """)
+        }
+        let named = error.message.split(separator: "\n  ").dropFirst().map { String($0.prefix { $0 != ":" }) }
+        #expect(
+            named.sorted() == [
+                "index rounded", "table _raft_own", "table json_each", "table own", "table quoted", "table zone",
+                "trigger power", "view local", "virtual table old",
+            ], "\(error)")
+    }
+
+    @Test(
+        "An import refuses rows that would later halt or split the members",
+        arguments: [
+            ("INSERT INTO t (rowid) VALUES (9223372036854775807)", "at random"),
+            ("INSERT INTO t (a) VALUES (zeroblob(5000000))", "a value has more"),
+            (
+                """
+                INSERT INTO t VALUES (1, 2); CREATE INDEX i ON t (a); PRAGMA writable_schema = ON;
+                UPDATE sqlite_master SET sql = 'CREATE INDEX i ON t (b)' WHERE name = 'i'
+                """, "missing from index i"
+            ),
+        ])
+    func refusedRows(change: String, reason: String) throws {
+        let error = try #require(throws: StorageError.self) { try imported("CREATE TABLE t (a, b); \(change)") }
+        #expect(error.message.contains(reason))
+    }
+}
 #endif

@@ -1,49 +1,49 @@
 #if SQLite
-    import Foundation
-    import RaftSQL
-    import Testing
+import Foundation
+import RaftSQL
+import Testing
 
-    @Suite("The formats of the state machine sql")
-    struct SQLFormatTests {
-        private static let values: [SQLValue] = [.null, -2, 1.5, "é", .blob([0, 255])]
-        private static let command = SQLBatch([SQLStatement("S", values, named: ["b": 64, "a": .null])], time: 300)
+@Suite("The formats of the state machine sql")
+struct SQLFormatTests {
+    private static let values: [SQLValue] = [.null, -2, 1.5, "é", .blob([0, 255])]
+    private static let command = SQLBatch([SQLStatement("S", values, named: ["b": 64, "a": .null])], time: 300)
 
-        @Test("The bytes of a command stay the same, because logs keep them; no part of them is a command")
-        func command() throws {
-            var bytes: [UInt8] = []
-            SQLMachine.encodeCommand(Self.command, into: &bytes)
-            #expect(
-                bytes == [
-                    1, 216, 4, 1, 1, 83, 5, 0, 1, 3, 2, 0, 0, 0, 0, 0, 0, 248, 63, 3, 2, 195, 169, 4, 2, 0, 255,
-                    2, 1, 97, 0, 1, 98, 1, 128, 1,
-                ])
-            #expect(try bytes.withUnsafeBytes(SQLMachine.decodeCommand) == Self.command)
-            for wrong in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
-                #expect(throws: SQLError.self) { try wrong.withUnsafeBytes(SQLMachine.decodeCommand) }
-            }
-        }
-
-        @Test("Results survive their codec, with the extreme numbers")
-        func results() throws {
-            let results = [
-                SQLResult(columns: ["a"], rows: (Self.values + [.integer(.min)]).map { [$0] }, lastRowID: .max),
-                SQLResult(changes: 7),
-            ]
-            var bytes: [UInt8] = []
-            SQLMachine.encodeOutput(results, into: &bytes)
-            #expect(try bytes.withUnsafeBytes(SQLMachine.decodeOutput) == results)
-        }
-
-        @Test("JSON has plain values, and a statement may be a string")
-        func json() throws {
-            let text = String(decoding: try JSONEncoder().encode(Self.values + [.real(.infinity)]), as: UTF8.self)
-            #expect(text == #"[null,-2,1.5,"é",{"blob":"00ff"},{"real":"inf"}]"#)
-            #expect(try JSONDecoder().decode(SQLBatch.self, from: JSONEncoder().encode(Self.command)) == Self.command)
-            let short = try JSONDecoder().decode(SQLBatch.self, from: Data(#"{"statements":["S"],"time":1}"#.utf8))
-            #expect(short == SQLBatch(["S"], time: 1))
-            #expect(throws: DecodingError.self) {
-                try JSONDecoder().decode(SQLValue.self, from: Data(#"{"blob":"0"}"#.utf8))
-            }
+    @Test("The bytes of a command stay the same, because logs keep them; no part of them is a command")
+    func command() throws {
+        var bytes: [UInt8] = []
+        SQLMachine.encodeCommand(Self.command, into: &bytes)
+        #expect(
+            bytes == [
+                1, 216, 4, 1, 1, 83, 5, 0, 1, 3, 2, 0, 0, 0, 0, 0, 0, 248, 63, 3, 2, 195, 169, 4, 2, 0, 255,
+                2, 1, 97, 0, 1, 98, 1, 128, 1,
+            ])
+        #expect(try bytes.withUnsafeBytes(SQLMachine.decodeCommand) == Self.command)
+        for wrong in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
+            #expect(throws: SQLError.self) { try wrong.withUnsafeBytes(SQLMachine.decodeCommand) }
         }
     }
+
+    @Test("Results survive their codec, with the extreme numbers")
+    func results() throws {
+        let results = [
+            SQLResult(columns: ["a"], rows: (Self.values + [.integer(.min)]).map { [$0] }, lastRowID: .max),
+            SQLResult(changes: 7),
+        ]
+        var bytes: [UInt8] = []
+        SQLMachine.encodeOutput(results, into: &bytes)
+        #expect(try bytes.withUnsafeBytes(SQLMachine.decodeOutput) == results)
+    }
+
+    @Test("JSON has plain values, and a statement may be a string")
+    func json() throws {
+        let text = String(decoding: try JSONEncoder().encode(Self.values + [.real(.infinity)]), as: UTF8.self)
+        #expect(text == #"[null,-2,1.5,"é",{"blob":"00ff"},{"real":"inf"}]"#)
+        #expect(try JSONDecoder().decode(SQLBatch.self, from: JSONEncoder().encode(Self.command)) == Self.command)
+        let short = try JSONDecoder().decode(SQLBatch.self, from: Data(#"{"statements":["S"],"time":1}"#.utf8))
+        #expect(short == SQLBatch(["S"], time: 1))
+        #expect(throws: DecodingError.self) {
+            try JSONDecoder().decode(SQLValue.self, from: Data(#"{"blob":"0"}"#.utf8))
+        }
+    }
+}
 #endif

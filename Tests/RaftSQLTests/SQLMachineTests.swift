@@ -1,274 +1,274 @@
 #if SQLite
-    import RaftCore
-    import RaftCrashRecorder
-    import RaftMembership
-    import RaftTesting
-    import TestHelpers
-    import Testing
+import RaftCore
+import RaftCrashRecorder
+import RaftMembership
+import RaftTesting
+import TestHelpers
+import Testing
 
-    @testable import RaftSQL
+@testable import RaftSQL
 
-    /// A state machine on a new database, driven as a node would.
-    final class Bench {
-        private(set) var machine: SQLMachine
-        var options = SQLMachine.Options()
-        private let directory: TemporaryDirectory
-        private var index: UInt64 = 0
+/// A state machine on a new database, driven as a node would.
+final class Bench {
+    private(set) var machine: SQLMachine
+    var options = SQLMachine.Options()
+    private let directory: TemporaryDirectory
+    private var index: UInt64 = 0
 
-        init(_ schema: String = "", configure: (inout SQLMachine.Options) -> Void = { _ in }) throws {
-            directory = try TemporaryDirectory()
-            configure(&options)
-            machine = SQLMachine(at: directory.path + "/db", options: options)
-            _ = try machine.open()
-            try execute(SQLStatement(schema))
-        }
-
-        deinit { machine.close() }
-
-        func restart() throws {
-            machine.close()
-            machine = SQLMachine(at: directory.path + "/db", options: options)
-            _ = try machine.open()
-        }
-
-        @discardableResult
-        func apply(_ command: SQLBatch, commits: Bool = true) throws -> [SQLResult] {
-            index += 1
-            machine.advance(to: EntryPosition(index: LogIndex(index)))
-            let results = try machine.apply(command)
-            if commits { try machine.commit([]) }
-            return results
-        }
-
-        /// Applies statements at 2001-09-09 01:46:40.
-        @discardableResult
-        func execute(_ statements: SQLStatement..., commits: Bool = true) throws -> [SQLResult] {
-            try apply(SQLBatch(statements, time: 1_000_000_000_000), commits: commits)
-        }
-
-        func rows(_ query: SQLStatement) throws -> [[SQLValue]] { try machine.answer([query]).flatMap(\.rows) }
-
-        /// Returns the reason for which a command is refused; an empty text if it succeeds.
-        func reason(_ sql: String, commits: Bool = true) throws -> String {
-            try refusal { try execute(SQLStatement(sql), commits: commits) }
-        }
+    init(_ schema: String = "", configure: (inout SQLMachine.Options) -> Void = { _ in }) throws {
+        directory = try TemporaryDirectory()
+        configure(&options)
+        machine = SQLMachine(at: directory.path + "/db", options: options)
+        _ = try machine.open()
+        try execute(SQLStatement(schema))
     }
 
-    func bytes(_ write: (SnapshotSink) throws -> Void) throws -> [UInt8] {
-        var bytes: [UInt8] = []
-        let sink = SnapshotSink { bytes += $0 }
-        try write(sink)
-        try sink.flush()
-        return bytes
+    deinit { machine.close() }
+
+    func restart() throws {
+        machine.close()
+        machine = SQLMachine(at: directory.path + "/db", options: options)
+        _ = try machine.open()
     }
 
-    /// Returns the reason for which `body` is refused; an empty text if it succeeds.
-    func refusal(_ body: () throws -> some Any) throws -> String {
-        do { _ = try body() } catch let refusal as CommandRefused { return refusal.description }
-        return ""
+    @discardableResult
+    func apply(_ command: SQLBatch, commits: Bool = true) throws -> [SQLResult] {
+        index += 1
+        machine.advance(to: EntryPosition(index: LogIndex(index)))
+        let results = try machine.apply(command)
+        if commits { try machine.commit([]) }
+        return results
     }
 
-    @Suite("The state machine sql")
-    struct SQLMachineTests {
-        @Test(
-            "A command frees room if each of its statements is a DELETE or a DROP (D15)",
-            arguments: [
-                ("; /* a */ delete FROM t WHERE a = ';INSERT'; -- b\n DROP TABLE u;", true),
-                ("WITH a(b) AS (SELECT (1)), c AS NOT MATERIALIZED (SELECT 2) DELETE FROM t WHERE (a) IN c", true),
-                ("WITH \"delete\"(b) AS (SELECT 1) INSERT INTO t SELECT * FROM \"delete\"", false),
-                ("DELETE FROM t; INSERT INTO t VALUES (1)", false), ("/* DELETE */ UPDATE t SET a = 1", false),
-                ("CREATE TRIGGER x AFTER DELETE ON t BEGIN DELETE FROM u; END", false),
+    /// Applies statements at 2001-09-09 01:46:40.
+    @discardableResult
+    func execute(_ statements: SQLStatement..., commits: Bool = true) throws -> [SQLResult] {
+        try apply(SQLBatch(statements, time: 1_000_000_000_000), commits: commits)
+    }
+
+    func rows(_ query: SQLStatement) throws -> [[SQLValue]] { try machine.answer([query]).flatMap(\.rows) }
+
+    /// Returns the reason for which a command is refused; an empty text if it succeeds.
+    func reason(_ sql: String, commits: Bool = true) throws -> String {
+        try refusal { try execute(SQLStatement(sql), commits: commits) }
+    }
+}
+
+func bytes(_ write: (SnapshotSink) throws -> Void) throws -> [UInt8] {
+    var bytes: [UInt8] = []
+    let sink = SnapshotSink { bytes += $0 }
+    try write(sink)
+    try sink.flush()
+    return bytes
+}
+
+/// Returns the reason for which `body` is refused; an empty text if it succeeds.
+func refusal(_ body: () throws -> some Any) throws -> String {
+    do { _ = try body() } catch let refusal as CommandRefused { return refusal.description }
+    return ""
+}
+
+@Suite("The state machine sql")
+struct SQLMachineTests {
+    @Test(
+        "A command frees room if each of its statements is a DELETE or a DROP (D15)",
+        arguments: [
+            ("; /* a */ delete FROM t WHERE a = ';INSERT'; -- b\n DROP TABLE u;", true),
+            ("WITH a(b) AS (SELECT (1)), c AS NOT MATERIALIZED (SELECT 2) DELETE FROM t WHERE (a) IN c", true),
+            ("WITH \"delete\"(b) AS (SELECT 1) INSERT INTO t SELECT * FROM \"delete\"", false),
+            ("DELETE FROM t; INSERT INTO t VALUES (1)", false), ("/* DELETE */ UPDATE t SET a = 1", false),
+            ("CREATE TRIGGER x AFTER DELETE ON t BEGIN DELETE FROM u; END", false),
+        ])
+    func freesRoom(sql: String, isExpected: Bool) {
+        #expect(SQLMachine.freesRoom(SQLBatch(["DROP TABLE v", SQLStatement(sql)])) == isExpected)
+    }
+
+    @Test("Statements take positional and named parameters, and return rows, changes and the last row id")
+    func results() throws {
+        let bench = try Bench("CREATE TABLE t (a, b)")
+        let values: [SQLValue] = [.null, .integer(.min), 1.5, "", "é\0x", .blob([]), .blob([0, 255])]
+        for value in values { #expect(try bench.execute(SQLStatement("SELECT ?", [value]))[0].rows == [[value]]) }
+        let script =
+            "INSERT INTO t VALUES (?, :b), (?, @b); -- two\n CREATE TABLE u (c); UPDATE t SET a = ? RETURNING b;;"
+        #expect(
+            try bench.execute(SQLStatement(script, [1, 2, 3], named: ["b": "x"])) == [
+                SQLResult(changes: 2, lastRowID: 2), SQLResult(lastRowID: 2),
+                SQLResult(columns: ["b"], rows: [["x"], ["x"]], changes: 2, lastRowID: 2),
             ])
-        func freesRoom(sql: String, isExpected: Bool) {
-            #expect(SQLMachine.freesRoom(SQLBatch(["DROP TABLE v", SQLStatement(sql)])) == isExpected)
-        }
+        #expect(try refusal { try bench.execute("SELECT :a") } == "the parameter :a has no value")
+        #expect(try refusal { try bench.execute(SQLStatement("SELECT ?", [1, 2])) }.contains("2 values for 1"))
+    }
 
-        @Test("Statements take positional and named parameters, and return rows, changes and the last row id")
-        func results() throws {
-            let bench = try Bench("CREATE TABLE t (a, b)")
-            let values: [SQLValue] = [.null, .integer(.min), 1.5, "", "é\0x", .blob([]), .blob([0, 255])]
-            for value in values { #expect(try bench.execute(SQLStatement("SELECT ?", [value]))[0].rows == [[value]]) }
-            let script =
-                "INSERT INTO t VALUES (?, :b), (?, @b); -- two\n CREATE TABLE u (c); UPDATE t SET a = ? RETURNING b;;"
-            #expect(
-                try bench.execute(SQLStatement(script, [1, 2, 3], named: ["b": "x"])) == [
-                    SQLResult(changes: 2, lastRowID: 2), SQLResult(lastRowID: 2),
-                    SQLResult(columns: ["b"], rows: [["x"], ["x"]], changes: 2, lastRowID: 2),
-                ])
-            #expect(try refusal { try bench.execute("SELECT :a") } == "the parameter :a has no value")
-            #expect(try refusal { try bench.execute(SQLStatement("SELECT ?", [1, 2])) }.contains("2 values for 1"))
+    @Test("A batch is one transaction, and its refusal names the statement")
+    func transaction() throws {
+        let bench = try Bench("CREATE TABLE t (a UNIQUE)")
+        let reason = try refusal {
+            try bench.execute("INSERT INTO t VALUES (1)", "SELECT 1; INSERT INTO t VALUES (1)")
         }
+        #expect(reason == "statement 3: UNIQUE constraint failed: t.a")
+        try bench.machine.commit([])
+        #expect(try bench.rows("SELECT * FROM t").isEmpty)
+    }
 
-        @Test("A batch is one transaction, and its refusal names the statement")
-        func transaction() throws {
-            let bench = try Bench("CREATE TABLE t (a UNIQUE)")
-            let reason = try refusal {
-                try bench.execute("INSERT INTO t VALUES (1)", "SELECT 1; INSERT INTO t VALUES (1)")
-            }
-            #expect(reason == "statement 3: UNIQUE constraint failed: t.a")
+    @Test("The cache tells apart texts that are equal only in Swift, and follows the schema")
+    func cache() throws {
+        let bench = try Bench("CREATE TABLE t (a); INSERT INTO t VALUES (1)")
+        #expect(try bench.execute("SELECT length('\u{E9}')")[0].rows == [[1]])
+        #expect(try bench.execute("SELECT length('e\u{301}')")[0].rows == [[2]])
+        #expect(try bench.rows("SELECT * FROM t") == [[1]])
+        try bench.execute("ALTER TABLE t ADD COLUMN b DEFAULT 2")
+        #expect(try bench.rows("SELECT * FROM t") == [[1, 2]])
+    }
+
+    @Test("The time comes with the command, also for defaults")
+    func time() throws {
+        let bench = try Bench("CREATE TABLE t (at DEFAULT CURRENT_TIMESTAMP); INSERT INTO t DEFAULT VALUES")
+        #expect(try bench.rows("SELECT at FROM t") == [["2001-09-09 01:46:40"]])
+    }
+
+    @Test("What could differ between members is refused with its reason, and changes nothing")
+    func refusals() throws {
+        let bench = try Bench(
+            """
+            CREATE TABLE t (a); INSERT INTO t VALUES ('localtime'); CREATE TABLE d (a DEFAULT (sqlite_version()));
+            CREATE TABLE n (id INTEGER PRIMARY KEY AUTOINCREMENT, u UNIQUE); INSERT INTO n VALUES (1, 1)
+            """)
+        let state: SQLStatement = "SELECT * FROM sqlite_schema; SELECT * FROM t; SELECT * FROM sqlite_sequence"
+        let before = try bench.rows(state)
+        let cases: KeyValuePairs<String, String> = [
+            "ATTACH ':memory:' AS other": "not replicated", "BEGIN": "one transaction", "COMMIT": "one transaction",
+            "RELEASE raft_command": "one transaction", "VACUUM": "VACUUM is not",
+            "VACUUM INTO 'x'": "VACUUM is not",
+            "ANALYZE": "statistics", "CREATE TEMP TABLE x (a)": "temporary", "CREATE TABLE temp.x (a)": "temporary",
+            "CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END": "temporary",
+            "CREATE VIRTUAL TABLE x USING fts4(a)": "module fts4", "SELECT * FROM dbstat": "dbstat",
+            "SELECT datetime('now', 'utc')": "time zones", "SELECT datetime('now', a) FROM t": "time zones",
+            "DELETE FROM _raft": "framework", "DROP TABLE \u{FEFF}_RAFT": "framework",
+            "CREATE TABLE x (a REFERENCES [_raft] (none))": "framework",
+            "ALTER TABLE t RENAME TO '_raft_sqlite'": "framework",
+            "CREATE TABLE x AS SELECT rootpage FROM sqlite_master": "own table",
+            "UPDATE sqlite_sequence SET rowid = 9223372036854775807": "at random",
+            "EXPLAIN SELECT * FROM t": "EXPLAIN",
+            "PRAGMA page_count": "PRAGMA page_count", "SELECT * FROM pragma_page_count": "PRAGMA page_count",
+            "PRAGMA Foreign_Keys = maybe": "PRAGMA foreign_keys", "PRAGMA table_list": "only in a query",
+            "SELECT sin(1)": "only in a query", "SELECT load_extension('x')": "load_extension()",
+            "INSERT INTO d DEFAULT VALUES": "sqlite_version()", "SELECT 1\0; DELETE FROM t": "zero byte",
+            "CREATE TABLE x AS SELECT a, a, a, a, a, a, a FROM t": "at random",
+            "INSERT INTO t (rowid) VALUES (9223372036854775807), (NULL)": "at random",
+            "UPDATE t SET rowid = 9223372036854775807": "at random",
+            // SQLite reports this as a full disk, for which the node would wait for ever.
+            "INSERT OR IGNORE INTO n VALUES (9223372036854775807, 1), (NULL, 2)": "AUTOINCREMENT",
+            "CREATE INDEX x ON t (date('now'))": "non-deterministic",
+        ]
+        for (sql, reason) in cases {
+            let found = try refusal { try bench.execute(SQLStatement(sql)) }
+            #expect(found.contains(reason), "\(sql)")
             try bench.machine.commit([])
-            #expect(try bench.rows("SELECT * FROM t").isEmpty)
         }
+        #expect(try bench.rows(state) == before)
+    }
 
-        @Test("The cache tells apart texts that are equal only in Swift, and follows the schema")
-        func cache() throws {
-            let bench = try Bench("CREATE TABLE t (a); INSERT INTO t VALUES (1)")
-            #expect(try bench.execute("SELECT length('\u{E9}')")[0].rows == [[1]])
-            #expect(try bench.execute("SELECT length('e\u{301}')")[0].rows == [[2]])
-            #expect(try bench.rows("SELECT * FROM t") == [[1]])
-            try bench.execute("ALTER TABLE t ADD COLUMN b DEFAULT 2")
-            #expect(try bench.rows("SELECT * FROM t") == [[1, 2]])
+    @Test("Changes of the schema, JSON and names that only look reserved are allowed")
+    func allowed() throws {
+        let bench = try Bench(
+            """
+            CREATE TABLE life_raft (id INTEGER PRIMARY KEY AUTOINCREMENT, a); CREATE INDEX i ON life_raft (date(a));
+            INSERT INTO life_raft (a) SELECT value FROM json_each('["2020-01-02"]');
+            CREATE VIEW v AS SELECT * FROM life_raft; ALTER TABLE life_raft RENAME TO boat;
+            ALTER TABLE boat ADD COLUMN b DEFAULT 1 CHECK (b > 0); ALTER TABLE boat RENAME b TO c;
+            ALTER TABLE boat DROP COLUMN c; REINDEX; DROP INDEX i; PRAGMA index_list(boat);
+            CREATE TABLE copy AS SELECT * FROM v; DROP VIEW v; DROP TABLE boat
+            """)
+        #expect(try bench.rows("SELECT * FROM copy") == [[1, "2020-01-02"]])
+    }
+
+    @Test("A query cannot write or see pages, but may use what only commands must not")
+    func queries() throws {
+        let bench = try Bench("CREATE TABLE t (a)")
+        for sql in [
+            "INSERT INTO t VALUES (1)", "SELECT 1; DROP TABLE t", "CREATE TABLE IF NOT EXISTS t (a)", "VACUUM",
+        ] {
+            #expect(try refusal { try bench.rows(SQLStatement(sql)) }.contains("must not write"), "\(sql)")
         }
-
-        @Test("The time comes with the command, also for defaults")
-        func time() throws {
-            let bench = try Bench("CREATE TABLE t (at DEFAULT CURRENT_TIMESTAMP); INSERT INTO t DEFAULT VALUES")
-            #expect(try bench.rows("SELECT at FROM t") == [["2001-09-09 01:46:40"]])
+        for sql in ["COMMIT", "PRAGMA cache_size = 1", "SELECT date('now', 'localtime')"] {
+            #expect(try refusal { try bench.rows(SQLStatement(sql)) } != "", "\(sql)")
         }
+        #expect(try bench.rows("SELECT rootpage FROM sqlite_schema WHERE name = 't'") == [[.null]])
+        #expect(try bench.rows("SELECT sin(0); PRAGMA quick_check") == [[0.0], ["ok"]])
+        #expect(try bench.rows("EXPLAIN QUERY PLAN DELETE FROM t WHERE a = 1").count == 1)
+    }
 
-        @Test("What could differ between members is refused with its reason, and changes nothing")
-        func refusals() throws {
-            let bench = try Bench(
-                """
-                CREATE TABLE t (a); INSERT INTO t VALUES ('localtime'); CREATE TABLE d (a DEFAULT (sqlite_version()));
-                CREATE TABLE n (id INTEGER PRIMARY KEY AUTOINCREMENT, u UNIQUE); INSERT INTO n VALUES (1, 1)
-                """)
-            let state: SQLStatement = "SELECT * FROM sqlite_schema; SELECT * FROM t; SELECT * FROM sqlite_sequence"
-            let before = try bench.rows(state)
-            let cases: KeyValuePairs<String, String> = [
-                "ATTACH ':memory:' AS other": "not replicated", "BEGIN": "one transaction", "COMMIT": "one transaction",
-                "RELEASE raft_command": "one transaction", "VACUUM": "VACUUM is not",
-                "VACUUM INTO 'x'": "VACUUM is not",
-                "ANALYZE": "statistics", "CREATE TEMP TABLE x (a)": "temporary", "CREATE TABLE temp.x (a)": "temporary",
-                "CREATE TRIGGER temp.x AFTER INSERT ON t BEGIN SELECT 1; END": "temporary",
-                "CREATE VIRTUAL TABLE x USING fts4(a)": "module fts4", "SELECT * FROM dbstat": "dbstat",
-                "SELECT datetime('now', 'utc')": "time zones", "SELECT datetime('now', a) FROM t": "time zones",
-                "DELETE FROM _raft": "framework", "DROP TABLE \u{FEFF}_RAFT": "framework",
-                "CREATE TABLE x (a REFERENCES [_raft] (none))": "framework",
-                "ALTER TABLE t RENAME TO '_raft_sqlite'": "framework",
-                "CREATE TABLE x AS SELECT rootpage FROM sqlite_master": "own table",
-                "UPDATE sqlite_sequence SET rowid = 9223372036854775807": "at random",
-                "EXPLAIN SELECT * FROM t": "EXPLAIN",
-                "PRAGMA page_count": "PRAGMA page_count", "SELECT * FROM pragma_page_count": "PRAGMA page_count",
-                "PRAGMA Foreign_Keys = maybe": "PRAGMA foreign_keys", "PRAGMA table_list": "only in a query",
-                "SELECT sin(1)": "only in a query", "SELECT load_extension('x')": "load_extension()",
-                "INSERT INTO d DEFAULT VALUES": "sqlite_version()", "SELECT 1\0; DELETE FROM t": "zero byte",
-                "CREATE TABLE x AS SELECT a, a, a, a, a, a, a FROM t": "at random",
-                "INSERT INTO t (rowid) VALUES (9223372036854775807), (NULL)": "at random",
-                "UPDATE t SET rowid = 9223372036854775807": "at random",
-                // SQLite reports this as a full disk, for which the node would wait for ever.
-                "INSERT OR IGNORE INTO n VALUES (9223372036854775807, 1), (NULL, 2)": "AUTOINCREMENT",
-                "CREATE INDEX x ON t (date('now'))": "non-deterministic",
-            ]
-            for (sql, reason) in cases {
-                let found = try refusal { try bench.execute(SQLStatement(sql)) }
-                #expect(found.contains(reason), "\(sql)")
-                try bench.machine.commit([])
-            }
-            #expect(try bench.rows(state) == before)
+    private static let endless = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
+
+    @Test("Steps, time, results and values are bounded")
+    func limits() throws {
+        let bench = try Bench("CREATE TABLE t (a)") {
+            ($0.limits.commandSteps, $0.limits.commandBytes, $0.limits.queryBytes) = (10_000, 1000, 2000)
+            $0.queryTimeout = .milliseconds(200)
         }
+        func reason(_ sql: String) throws -> String { try refusal { try bench.execute(SQLStatement(sql)) } }
+        #expect(try reason("\(Self.endless) INSERT INTO t SELECT n FROM c").contains("10000 steps"))
+        let short = "\(Self.endless) SELECT max(n) FROM (SELECT n FROM c LIMIT 300);"
+        #expect(try reason(short) == "" && reason(short + short + short).contains("10000 steps"))
+        #expect(try reason("\(Self.endless) SELECT n FROM c").contains("1000 bytes"))
+        #expect(try reason("INSERT INTO t VALUES (randomblob(5000000))").contains("4194304 bytes"))
+        try bench.machine.commit([])
+        #expect(try bench.rows("SELECT count(*) FROM t") == [[0]])
+        #expect(try refusal { try bench.rows("SELECT zeroblob(3000)") }.contains("2000 bytes"))
+        let slow = SQLStatement("\(Self.endless) SELECT max(n) FROM c")
+        #expect(try refusal { try bench.rows(slow) }.contains("the query takes more than"))
+    }
 
-        @Test("Changes of the schema, JSON and names that only look reserved are allowed")
-        func allowed() throws {
-            let bench = try Bench(
-                """
-                CREATE TABLE life_raft (id INTEGER PRIMARY KEY AUTOINCREMENT, a); CREATE INDEX i ON life_raft (date(a));
-                INSERT INTO life_raft (a) SELECT value FROM json_each('["2020-01-02"]');
-                CREATE VIEW v AS SELECT * FROM life_raft; ALTER TABLE life_raft RENAME TO boat;
-                ALTER TABLE boat ADD COLUMN b DEFAULT 1 CHECK (b > 0); ALTER TABLE boat RENAME b TO c;
-                ALTER TABLE boat DROP COLUMN c; REINDEX; DROP INDEX i; PRAGMA index_list(boat);
-                CREATE TABLE copy AS SELECT * FROM v; DROP VIEW v; DROP TABLE boat
-                """)
-            #expect(try bench.rows("SELECT * FROM copy") == [[1, "2020-01-02"]])
+    @Test("The steps of a command do not depend on the cache, on reading the schema, or on the batch")
+    func steps() throws {
+        let schema = "CREATE TABLE t (a); CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; END"
+        let insert = SQLStatement("\(Self.endless) INSERT INTO t SELECT n FROM c LIMIT ?", [20])
+        let small = SQLStatement(insert.sql, [1])
+        let histories: [(Bench) throws -> Void] = [
+            { _ in },
+            { try $0.restart() },
+            { try $0.execute(small, commits: false) },
+            { try $0.execute(small, "CREATE TABLE u (a)") },
+            { try $0.execute(small, "ALTER TABLE t RENAME a TO b", commits: false) },
+            { bench in _ = try refusal { try bench.execute("CREATE TABLE u (a)", small, "wrong") } },
+        ]
+        func passes(limit: Int32, after history: (Bench) throws -> Void) throws -> Bool {
+            let bench = try Bench(schema) { $0.limits.commandSteps = limit }
+            try history(bench)
+            return try refusal { try bench.execute(insert, "DROP TABLE IF EXISTS missing") } == ""
         }
-
-        @Test("A query cannot write or see pages, but may use what only commands must not")
-        func queries() throws {
-            let bench = try Bench("CREATE TABLE t (a)")
-            for sql in [
-                "INSERT INTO t VALUES (1)", "SELECT 1; DROP TABLE t", "CREATE TABLE IF NOT EXISTS t (a)", "VACUUM",
-            ] {
-                #expect(try refusal { try bench.rows(SQLStatement(sql)) }.contains("must not write"), "\(sql)")
-            }
-            for sql in ["COMMIT", "PRAGMA cache_size = 1", "SELECT date('now', 'localtime')"] {
-                #expect(try refusal { try bench.rows(SQLStatement(sql)) } != "", "\(sql)")
-            }
-            #expect(try bench.rows("SELECT rootpage FROM sqlite_schema WHERE name = 't'") == [[.null]])
-            #expect(try bench.rows("SELECT sin(0); PRAGMA quick_check") == [[0.0], ["ok"]])
-            #expect(try bench.rows("EXPLAIN QUERY PLAN DELETE FROM t WHERE a = 1").count == 1)
+        var (refused, allowed): (Int32, Int32) = (256, 1280)
+        while allowed - refused > 1 {
+            let middle = (refused + allowed) / 2
+            if try passes(limit: middle, after: histories[0]) { allowed = middle } else { refused = middle }
         }
-
-        private static let endless = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
-
-        @Test("Steps, time, results and values are bounded")
-        func limits() throws {
-            let bench = try Bench("CREATE TABLE t (a)") {
-                ($0.limits.commandSteps, $0.limits.commandBytes, $0.limits.queryBytes) = (10_000, 1000, 2000)
-                $0.queryTimeout = .milliseconds(200)
-            }
-            func reason(_ sql: String) throws -> String { try refusal { try bench.execute(SQLStatement(sql)) } }
-            #expect(try reason("\(Self.endless) INSERT INTO t SELECT n FROM c").contains("10000 steps"))
-            let short = "\(Self.endless) SELECT max(n) FROM (SELECT n FROM c LIMIT 300);"
-            #expect(try reason(short) == "" && reason(short + short + short).contains("10000 steps"))
-            #expect(try reason("\(Self.endless) SELECT n FROM c").contains("1000 bytes"))
-            #expect(try reason("INSERT INTO t VALUES (randomblob(5000000))").contains("4194304 bytes"))
-            try bench.machine.commit([])
-            #expect(try bench.rows("SELECT count(*) FROM t") == [[0]])
-            #expect(try refusal { try bench.rows("SELECT zeroblob(3000)") }.contains("2000 bytes"))
-            let slow = SQLStatement("\(Self.endless) SELECT max(n) FROM c")
-            #expect(try refusal { try bench.rows(slow) }.contains("the query takes more than"))
-        }
-
-        @Test("The steps of a command do not depend on the cache, on reading the schema, or on the batch")
-        func steps() throws {
-            let schema = "CREATE TABLE t (a); CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT 1; END"
-            let insert = SQLStatement("\(Self.endless) INSERT INTO t SELECT n FROM c LIMIT ?", [20])
-            let small = SQLStatement(insert.sql, [1])
-            let histories: [(Bench) throws -> Void] = [
-                { _ in },
-                { try $0.restart() },
-                { try $0.execute(small, commits: false) },
-                { try $0.execute(small, "CREATE TABLE u (a)") },
-                { try $0.execute(small, "ALTER TABLE t RENAME a TO b", commits: false) },
-                { bench in _ = try refusal { try bench.execute("CREATE TABLE u (a)", small, "wrong") } },
-            ]
-            func passes(limit: Int32, after history: (Bench) throws -> Void) throws -> Bool {
-                let bench = try Bench(schema) { $0.limits.commandSteps = limit }
-                try history(bench)
-                return try refusal { try bench.execute(insert, "DROP TABLE IF EXISTS missing") } == ""
-            }
-            var (refused, allowed): (Int32, Int32) = (256, 1280)
-            while allowed - refused > 1 {
-                let middle = (refused + allowed) / 2
-                if try passes(limit: middle, after: histories[0]) { allowed = middle } else { refused = middle }
-            }
-            for (number, history) in histories.enumerated() {
-                let outcomes = try [refused, allowed].map { try passes(limit: $0, after: history) }
-                #expect(outcomes == [false, true], "history \(number)")
-            }
-        }
-
-        @Test("It passes the conformance suite of stored state machines (C5, C13, C14, S11)")
-        func conformance() async throws {
-            var options = StoredMachineConformanceOptions()
-            // The files are those of `SQLiteStore`, whose tests cut the power in every run.
-            options.recorder = isProving ? .systemCalls : nil
-            let table: SQLStatement = "CREATE TABLE IF NOT EXISTS t (a UNIQUE, b DEFAULT (random()), c)"
-            let suite = StoredMachineConformance(
-                options: options, make: { SQLMachine(at: $0 + "/db") },
-                command: { random in
-                    let sql = random.pick([
-                        "INSERT INTO t (a, c) VALUES (?, time()) RETURNING *",
-                        "INSERT OR ROLLBACK INTO t (a) VALUES (?)",
-                        "UPDATE t SET c = total_changes() || last_insert_rowid() WHERE a > ?",
-                        "DELETE FROM t WHERE a = ?",
-                    ])
-                    let statement = SQLStatement(sql, [.integer(Int64(random.index(below: 6)))])
-                    return SQLBatch([table, statement], time: Int64(random.index(below: 1 << 40)))
-                },
-                queries: [["SELECT count(*) FROM t"]],
-                state: { try $0.query(["SELECT * FROM t"]) })
-            try await suite.check().requireConformance()
+        for (number, history) in histories.enumerated() {
+            let outcomes = try [refused, allowed].map { try passes(limit: $0, after: history) }
+            #expect(outcomes == [false, true], "history \(number)")
         }
     }
+
+    @Test("It passes the conformance suite of stored state machines (C5, C13, C14, S11)")
+    func conformance() async throws {
+        var options = StoredMachineConformanceOptions()
+        // The files are those of `SQLiteStore`, whose tests cut the power in every run.
+        options.recorder = isProving ? .systemCalls : nil
+        let table: SQLStatement = "CREATE TABLE IF NOT EXISTS t (a UNIQUE, b DEFAULT (random()), c)"
+        let suite = StoredMachineConformance(
+            options: options, make: { SQLMachine(at: $0 + "/db") },
+            command: { random in
+                let sql = random.pick([
+                    "INSERT INTO t (a, c) VALUES (?, time()) RETURNING *",
+                    "INSERT OR ROLLBACK INTO t (a) VALUES (?)",
+                    "UPDATE t SET c = total_changes() || last_insert_rowid() WHERE a > ?",
+                    "DELETE FROM t WHERE a = ?",
+                ])
+                let statement = SQLStatement(sql, [.integer(Int64(random.index(below: 6)))])
+                return SQLBatch([table, statement], time: Int64(random.index(below: 1 << 40)))
+            },
+            queries: [["SELECT count(*) FROM t"]],
+            state: { try $0.query(["SELECT * FROM t"]) })
+        try await suite.check().requireConformance()
+    }
+}
 #endif

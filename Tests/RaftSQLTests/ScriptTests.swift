@@ -1,176 +1,176 @@
 #if SQLite
-    import RaftCore
-    import TestHelpers
-    import Testing
+import RaftCore
+import TestHelpers
+import Testing
 
-    @_spi(SQLiteStore) @testable import RaftSQL
+@_spi(SQLiteStore) @testable import RaftSQL
 
-    @Suite("Migrations, dumps and tools on the state machine sql")
-    struct ScriptTests {
-        private static func library(_ clause: String = "ON DELETE CASCADE") throws -> Bench {
-            try Bench(
-                """
-                CREATE TABLE author (id INTEGER PRIMARY KEY, name); INSERT INTO author VALUES (1, 'A'), (2, 'B');
-                CREATE TABLE book (author REFERENCES author \(clause)); INSERT INTO book VALUES (1), (1), (2)
-                """)
-        }
-
-        private static func rebuild(where condition: String = "1") -> String {
+@Suite("Migrations, dumps and tools on the state machine sql")
+struct ScriptTests {
+    private static func library(_ clause: String = "ON DELETE CASCADE") throws -> Bench {
+        try Bench(
             """
-            CREATE TABLE new (id INTEGER PRIMARY KEY, name NOT NULL);
-            INSERT INTO new SELECT * FROM author WHERE \(condition); DROP TABLE author;
-            ALTER TABLE new RENAME TO author;
+            CREATE TABLE author (id INTEGER PRIMARY KEY, name); INSERT INTO author VALUES (1, 'A'), (2, 'B');
+            CREATE TABLE book (author REFERENCES author \(clause)); INSERT INTO book VALUES (1), (1), (2)
+            """)
+    }
+
+    private static func rebuild(where condition: String = "1") -> String {
+        """
+        CREATE TABLE new (id INTEGER PRIMARY KEY, name NOT NULL);
+        INSERT INTO new SELECT * FROM author WHERE \(condition); DROP TABLE author;
+        ALTER TABLE new RENAME TO author;
+        """
+    }
+
+    @Test(
+        "The rebuild of a parent keeps its children, and foreign keys are on again afterwards",
+        arguments: ["ON DELETE CASCADE", "ON DELETE SET NULL", "DEFERRABLE INITIALLY DEFERRED", ""],
+        [
+            "%", "BEGIN; % COMMIT", "PRAGMA foreign_keys = OFF; BEGIN; PRAGMA foreign_keys = ON; % COMMIT",
+            "PRAGMA foreign_keys=off; BEGIN TRANSACTION; % PRAGMA foreign_key_check; END; PRAGMA foreign_keys=1",
+        ])
+    func rebuild(clause: String, frame: String) throws {
+        let bench = try Self.library(clause)
+        let lossy = frame.replacing("%", with: Self.rebuild(where: "id = 1"))
+        #expect(try bench.reason(lossy, commits: false).contains("book refers to a missing row of author (2)"))
+        #expect(try bench.reason("INSERT INTO book VALUES (3)", commits: false).contains("FOREIGN KEY"))
+        #expect(try bench.reason(frame.replacing("%", with: Self.rebuild()), commits: false) == "")
+        #expect(try bench.reason("INSERT INTO book VALUES (3)", commits: false).contains("FOREIGN KEY"))
+        try bench.machine.commit([])
+        #expect(try bench.rows("SELECT author FROM book") == [[1], [1], [2]])
+    }
+
+    @Test("Foreign keys stay on in a frame that only changes rows, and wherever the script says so")
+    func keysStayOn() throws {
+        let bench = try Self.library()
+        try bench.execute("BEGIN; DELETE FROM author WHERE id = 1; COMMIT")
+        #expect(try bench.rows("SELECT author FROM book") == [[2]])
+        #expect(try bench.reason("DROP TABLE author").contains("foreign keys were off"))
+        try bench.execute("PRAGMA foreign_keys = ON; DROP TABLE author")
+        #expect(try bench.rows("SELECT author FROM book") == [])
+    }
+
+    @Test("An old violation may stay, also with another row id, but does not excuse a new one")
+    func oldViolations() throws {
+        let bench = try Bench(
             """
+            CREATE TABLE p (k); CREATE UNIQUE INDEX i ON p (k); CREATE TABLE c (k REFERENCES p (k));
+            INSERT INTO p VALUES (1), (2); INSERT INTO c (rowid, k) VALUES (7, 1);
+            """)
+        try bench.execute("PRAGMA foreign_keys = ON; DROP INDEX i; DROP TABLE p; CREATE TABLE p (k UNIQUE)")
+        try bench.execute(
+            "BEGIN; CREATE TABLE d (k REFERENCES p (k)); INSERT INTO d SELECT k FROM c",
+            "DROP TABLE c; ALTER TABLE d RENAME TO c; COMMIT")
+        for change in ["UPDATE c SET k = 2", "INSERT INTO c VALUES (1)"] {
+            #expect(try bench.reason("PRAGMA foreign_keys = OFF; \(change)").contains("missing row"), "\(change)")
         }
+        let mismatch = "DROP TABLE p; CREATE TABLE p (k)"
+        #expect(try bench.reason(mismatch).contains("does not refer to a unique key"))
+    }
 
-        @Test(
-            "The rebuild of a parent keeps its children, and foreign keys are on again afterwards",
-            arguments: ["ON DELETE CASCADE", "ON DELETE SET NULL", "DEFERRABLE INITIALLY DEFERRED", ""],
-            [
-                "%", "BEGIN; % COMMIT", "PRAGMA foreign_keys = OFF; BEGIN; PRAGMA foreign_keys = ON; % COMMIT",
-                "PRAGMA foreign_keys=off; BEGIN TRANSACTION; % PRAGMA foreign_key_check; END; PRAGMA foreign_keys=1",
-            ])
-        func rebuild(clause: String, frame: String) throws {
-            let bench = try Self.library(clause)
-            let lossy = frame.replacing("%", with: Self.rebuild(where: "id = 1"))
-            #expect(try bench.reason(lossy, commits: false).contains("book refers to a missing row of author (2)"))
-            #expect(try bench.reason("INSERT INTO book VALUES (3)", commits: false).contains("FOREIGN KEY"))
-            #expect(try bench.reason(frame.replacing("%", with: Self.rebuild()), commits: false) == "")
-            #expect(try bench.reason("INSERT INTO book VALUES (3)", commits: false).contains("FOREIGN KEY"))
-            try bench.machine.commit([])
-            #expect(try bench.rows("SELECT author FROM book") == [[1], [1], [2]])
-        }
+    @Test("BEGIN and COMMIT must come in pairs", arguments: ["BEGIN", "COMMIT", "BEGIN; BEGIN", "BEGIN; ROLLBACK"])
+    func pairs(frame: String) throws {
+        let bench = try Bench("CREATE TABLE t (a)")
+        #expect(try bench.reason("INSERT INTO t VALUES (1); \(frame)").contains("one transaction"))
+        #expect(try refusal { try bench.rows(SQLStatement(frame)) }.contains("one transaction"))
+        try bench.execute("BEGIN; INSERT INTO t VALUES (2); COMMIT; BEGIN; INSERT INTO t VALUES (3); COMMIT")
+        #expect(try bench.rows("BEGIN; SELECT a FROM t; COMMIT") == [[2], [3]])
+    }
 
-        @Test("Foreign keys stay on in a frame that only changes rows, and wherever the script says so")
-        func keysStayOn() throws {
-            let bench = try Self.library()
-            try bench.execute("BEGIN; DELETE FROM author WHERE id = 1; COMMIT")
-            #expect(try bench.rows("SELECT author FROM book") == [[2]])
-            #expect(try bench.reason("DROP TABLE author").contains("foreign keys were off"))
-            try bench.execute("PRAGMA foreign_keys = ON; DROP TABLE author")
-            #expect(try bench.rows("SELECT author FROM book") == [])
-        }
-
-        @Test("An old violation may stay, also with another row id, but does not excuse a new one")
-        func oldViolations() throws {
-            let bench = try Bench(
+    @Test("A dump loads unchanged: a child before its parent, counters, statistics, and any number of rows")
+    func dump() throws {
+        let bench = try Bench { $0.limits.commandBytes = 100 }
+        let results = try bench.execute(
+            SQLStatement(
                 """
-                CREATE TABLE p (k); CREATE UNIQUE INDEX i ON p (k); CREATE TABLE c (k REFERENCES p (k));
-                INSERT INTO p VALUES (1), (2); INSERT INTO c (rowid, k) VALUES (7, 1);
-                """)
-            try bench.execute("PRAGMA foreign_keys = ON; DROP INDEX i; DROP TABLE p; CREATE TABLE p (k UNIQUE)")
-            try bench.execute(
-                "BEGIN; CREATE TABLE d (k REFERENCES p (k)); INSERT INTO d SELECT k FROM c",
-                "DROP TABLE c; ALTER TABLE d RENAME TO c; COMMIT")
-            for change in ["UPDATE c SET k = 2", "INSERT INTO c VALUES (1)"] {
-                #expect(try bench.reason("PRAGMA foreign_keys = OFF; \(change)").contains("missing row"), "\(change)")
-            }
-            let mismatch = "DROP TABLE p; CREATE TABLE p (k)"
-            #expect(try bench.reason(mismatch).contains("does not refer to a unique key"))
-        }
+                BEGIN TRANSACTION;
+                CREATE TABLE child (p REFERENCES parent);
+                \(String(repeating: "INSERT INTO \"child\" VALUES(1);\n", count: 100))
+                CREATE TABLE parent (id INTEGER PRIMARY KEY AUTOINCREMENT);
+                INSERT INTO parent VALUES(1);
+                ANALYZE sqlite_schema;
+                INSERT INTO "sqlite_stat1" VALUES('child',NULL,'100;');
+                DELETE FROM sqlite_sequence;
+                INSERT INTO sqlite_sequence VALUES('parent',7);
+                COMMIT;
 
-        @Test("BEGIN and COMMIT must come in pairs", arguments: ["BEGIN", "COMMIT", "BEGIN; BEGIN", "BEGIN; ROLLBACK"])
-        func pairs(frame: String) throws {
-            let bench = try Bench("CREATE TABLE t (a)")
-            #expect(try bench.reason("INSERT INTO t VALUES (1); \(frame)").contains("one transaction"))
-            #expect(try refusal { try bench.rows(SQLStatement(frame)) }.contains("one transaction"))
-            try bench.execute("BEGIN; INSERT INTO t VALUES (2); COMMIT; BEGIN; INSERT INTO t VALUES (3); COMMIT")
-            #expect(try bench.rows("BEGIN; SELECT a FROM t; COMMIT") == [[2], [3]])
-        }
+                """))
+        #expect(results.map(\.changes) == [103])
+        #expect(try bench.execute("INSERT INTO parent DEFAULT VALUES")[0].lastRowID == 8)
+        #expect(try bench.reason("PRAGMA writable_schema = ON").contains("raftd restore"))
+    }
 
-        @Test("A dump loads unchanged: a child before its parent, counters, statistics, and any number of rows")
-        func dump() throws {
-            let bench = try Bench { $0.limits.commandBytes = 100 }
-            let results = try bench.execute(
-                SQLStatement(
-                    """
-                    BEGIN TRANSACTION;
-                    CREATE TABLE child (p REFERENCES parent);
-                    \(String(repeating: "INSERT INTO \"child\" VALUES(1);\n", count: 100))
-                    CREATE TABLE parent (id INTEGER PRIMARY KEY AUTOINCREMENT);
-                    INSERT INTO parent VALUES(1);
-                    ANALYZE sqlite_schema;
-                    INSERT INTO "sqlite_stat1" VALUES('child',NULL,'100;');
-                    DELETE FROM sqlite_sequence;
-                    INSERT INTO sqlite_sequence VALUES('parent',7);
-                    COMMIT;
-
-                    """))
-            #expect(results.map(\.changes) == [103])
-            #expect(try bench.execute("INSERT INTO parent DEFAULT VALUES")[0].lastRowID == 8)
-            #expect(try bench.reason("PRAGMA writable_schema = ON").contains("raftd restore"))
-        }
-
-        @Test("A reserved name can be a value, a comment or a part of another name")
-        func values() throws {
-            let bench = try Bench("CREATE TABLE t (_rafting DEFAULT '_raft') -- _raft")
-            try bench.execute(
-                """
-                INSERT INTO t VALUES ('_raft'), ('sqlite_master');
-                INSERT INTO t SELECT value FROM json_each(json_array(1, '_raft_x')) WHERE value IS '_raft_x'
-                """)
-            #expect(try bench.rows("SELECT * FROM t") == [["_raft"], ["sqlite_master"], ["_raft_x"]])
-            for sql in [
-                "INSERT INTO t SELECT key FROM '_raft'", "DELETE FROM main.'_RAFT'",
-                "UPDATE OR IGNORE '_raft' SET key = 1",
-                "SELECT '_raft' FROM t, ('_raft')", "CREATE TABLE x (a DEFAULT '_raft' REFERENCES '_raft')",
-                "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT '_raft'; DELETE FROM '_raft'; END",
-                "CREATE VIRTUAL TABLE x USING fts5(value, content='_raft')", "SELECT (1, 1) IN '_raft'",
-            ] {
-                #expect(try bench.reason(sql).contains("belongs to the framework"), "\(sql)")
-            }
-        }
-
-        @Test("Tools can describe every table that is listed, and read harmless pragmas")
-        func tools() throws {
-            let bench = try Bench("CREATE TABLE t (a)")
-            try bench.machine.commit([StateRecord(key: 1, value: [1])])
-            #expect(try bench.rows("PRAGMA table_info('_raft')").count == 2)
-            #expect(try bench.rows("SELECT * FROM _raft") == [[1, .null]])
-            #expect(
-                try bench.rows("PRAGMA foreign_keys; PRAGMA journal_mode; PRAGMA read_uncommitted") == [
-                    [1], ["wal"], [0],
-                ])
-            for sql: SQLStatement in ["PRAGMA read_uncommitted = 1", "PRAGMA journal_mode = ''", "PRAGMA optimize"] {
-                #expect(try refusal { try bench.rows(sql) }.contains("not allowed"), "\(sql)")
-            }
-        }
-
-        @Test("user_version belongs to the user, and is a part of the transaction")
-        func userVersion() throws {
-            let bench = try Bench("PRAGMA user_version = 7; PRAGMA main.application_id = 8")
-            #expect(try bench.reason("PRAGMA user_version = 9; wrong").contains("syntax"))
-            #expect(try bench.reason("PRAGMA temp.user_version = 9").contains("not allowed"))
-            #expect(try refusal { try bench.rows("PRAGMA user_version = 9") }.contains("must not write"))
-            try bench.machine.commit([])
-            try bench.machine.sync()
-            try bench.restart()
-            #expect(try bench.rows("PRAGMA user_version; PRAGMA application_id") == [[7], [8]])
-        }
-
-        @Test("A query is compiled with the present schema, and a write is known as one without any schema")
-        func staleSchema() throws {
-            let bench = try Bench("CREATE TABLE t (a); INSERT INTO t VALUES (1)")
-            #expect(try bench.rows("SELECT * FROM t") == [[1]])
-            try bench.execute("ALTER TABLE t ADD b DEFAULT 2")
-            #expect(try bench.rows("SELECT * FROM t UNION SELECT 1, 2") == [[1, 2]])
-            #expect(try refusal { try bench.rows("INSERT INTO later VALUES (1)") }.contains("must not write"))
-        }
-
-        @Test("A command can raise its limits, as an index on a large table needs")
-        func limitFactor() throws {
-            let endless = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
-            let bench = try Bench("CREATE TABLE t (a)") {
-                $0.limits.commandSteps = 10_000
-                $0.limits.writtenBytes = 10_000
-            }
-            let fill = "\(endless) INSERT INTO t SELECT i FROM n LIMIT 3000"
-            try bench.execute(SQLStatement("PRAGMA limit_factor = 20; \(fill)"))
-            #expect(try bench.reason("CREATE INDEX i ON t (a)").contains("PRAGMA limit_factor"))
-            #expect(try bench.reason("PRAGMA limit_factor = 10; CREATE INDEX i ON t (a)") == "")
-            #expect(
-                try bench.reason("PRAGMA limit_factor = 3; \(endless) SELECT max(i) FROM n").contains("30000 steps"))
-            #expect(try bench.reason("PRAGMA limit_factor = 101").contains("from 1 to 100"))
+    @Test("A reserved name can be a value, a comment or a part of another name")
+    func values() throws {
+        let bench = try Bench("CREATE TABLE t (_rafting DEFAULT '_raft') -- _raft")
+        try bench.execute(
+            """
+            INSERT INTO t VALUES ('_raft'), ('sqlite_master');
+            INSERT INTO t SELECT value FROM json_each(json_array(1, '_raft_x')) WHERE value IS '_raft_x'
+            """)
+        #expect(try bench.rows("SELECT * FROM t") == [["_raft"], ["sqlite_master"], ["_raft_x"]])
+        for sql in [
+            "INSERT INTO t SELECT key FROM '_raft'", "DELETE FROM main.'_RAFT'",
+            "UPDATE OR IGNORE '_raft' SET key = 1",
+            "SELECT '_raft' FROM t, ('_raft')", "CREATE TABLE x (a DEFAULT '_raft' REFERENCES '_raft')",
+            "CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT '_raft'; DELETE FROM '_raft'; END",
+            "CREATE VIRTUAL TABLE x USING fts5(value, content='_raft')", "SELECT (1, 1) IN '_raft'",
+        ] {
+            #expect(try bench.reason(sql).contains("belongs to the framework"), "\(sql)")
         }
     }
+
+    @Test("Tools can describe every table that is listed, and read harmless pragmas")
+    func tools() throws {
+        let bench = try Bench("CREATE TABLE t (a)")
+        try bench.machine.commit([StateRecord(key: 1, value: [1])])
+        #expect(try bench.rows("PRAGMA table_info('_raft')").count == 2)
+        #expect(try bench.rows("SELECT * FROM _raft") == [[1, .null]])
+        #expect(
+            try bench.rows("PRAGMA foreign_keys; PRAGMA journal_mode; PRAGMA read_uncommitted") == [
+                [1], ["wal"], [0],
+            ])
+        for sql: SQLStatement in ["PRAGMA read_uncommitted = 1", "PRAGMA journal_mode = ''", "PRAGMA optimize"] {
+            #expect(try refusal { try bench.rows(sql) }.contains("not allowed"), "\(sql)")
+        }
+    }
+
+    @Test("user_version belongs to the user, and is a part of the transaction")
+    func userVersion() throws {
+        let bench = try Bench("PRAGMA user_version = 7; PRAGMA main.application_id = 8")
+        #expect(try bench.reason("PRAGMA user_version = 9; wrong").contains("syntax"))
+        #expect(try bench.reason("PRAGMA temp.user_version = 9").contains("not allowed"))
+        #expect(try refusal { try bench.rows("PRAGMA user_version = 9") }.contains("must not write"))
+        try bench.machine.commit([])
+        try bench.machine.sync()
+        try bench.restart()
+        #expect(try bench.rows("PRAGMA user_version; PRAGMA application_id") == [[7], [8]])
+    }
+
+    @Test("A query is compiled with the present schema, and a write is known as one without any schema")
+    func staleSchema() throws {
+        let bench = try Bench("CREATE TABLE t (a); INSERT INTO t VALUES (1)")
+        #expect(try bench.rows("SELECT * FROM t") == [[1]])
+        try bench.execute("ALTER TABLE t ADD b DEFAULT 2")
+        #expect(try bench.rows("SELECT * FROM t UNION SELECT 1, 2") == [[1, 2]])
+        #expect(try refusal { try bench.rows("INSERT INTO later VALUES (1)") }.contains("must not write"))
+    }
+
+    @Test("A command can raise its limits, as an index on a large table needs")
+    func limitFactor() throws {
+        let endless = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
+        let bench = try Bench("CREATE TABLE t (a)") {
+            $0.limits.commandSteps = 10_000
+            $0.limits.writtenBytes = 10_000
+        }
+        let fill = "\(endless) INSERT INTO t SELECT i FROM n LIMIT 3000"
+        try bench.execute(SQLStatement("PRAGMA limit_factor = 20; \(fill)"))
+        #expect(try bench.reason("CREATE INDEX i ON t (a)").contains("PRAGMA limit_factor"))
+        #expect(try bench.reason("PRAGMA limit_factor = 10; CREATE INDEX i ON t (a)") == "")
+        #expect(
+            try bench.reason("PRAGMA limit_factor = 3; \(endless) SELECT max(i) FROM n").contains("30000 steps"))
+        #expect(try bench.reason("PRAGMA limit_factor = 101").contains("from 1 to 100"))
+    }
+}
 #endif

@@ -1,197 +1,197 @@
 #if SQLite
-    import RaftCore
-    import RaftMembership
-    import RaftTesting
-    import TestHelpers
-    import Testing
+import RaftCore
+import RaftMembership
+import RaftTesting
+import TestHelpers
+import Testing
 
-    @testable import RaftSQL
+@testable import RaftSQL
 
-    @Suite("FTS5 and R-Tree in the state machine sql")
-    struct VirtualTableTests {
-        private static let schema = """
-            CREATE VIRTUAL TABLE IF NOT EXISTS f USING fts5(a, b, prefix = '2');
-            CREATE TABLE IF NOT EXISTS doc (id INTEGER PRIMARY KEY, body UNIQUE);
-            CREATE VIRTUAL TABLE IF NOT EXISTS e USING fts5(
-                body, content = doc, content_rowid = id, tokenize = trigram);
-            CREATE TRIGGER IF NOT EXISTS added AFTER INSERT ON doc BEGIN
-                INSERT INTO e (rowid, body) VALUES (new.id, new.body); END;
-            CREATE TRIGGER IF NOT EXISTS removed AFTER DELETE ON doc BEGIN
-                INSERT INTO e (e, rowid, body) VALUES ('delete', old.id, old.body); END;
-            CREATE VIRTUAL TABLE IF NOT EXISTS words USING fts5vocab(f, row);
-            CREATE VIRTUAL TABLE IF NOT EXISTS r USING rtree(id, x0, x1, +label)
-            """
+@Suite("FTS5 and R-Tree in the state machine sql")
+struct VirtualTableTests {
+    private static let schema = """
+        CREATE VIRTUAL TABLE IF NOT EXISTS f USING fts5(a, b, prefix = '2');
+        CREATE TABLE IF NOT EXISTS doc (id INTEGER PRIMARY KEY, body UNIQUE);
+        CREATE VIRTUAL TABLE IF NOT EXISTS e USING fts5(
+            body, content = doc, content_rowid = id, tokenize = trigram);
+        CREATE TRIGGER IF NOT EXISTS added AFTER INSERT ON doc BEGIN
+            INSERT INTO e (rowid, body) VALUES (new.id, new.body); END;
+        CREATE TRIGGER IF NOT EXISTS removed AFTER DELETE ON doc BEGIN
+            INSERT INTO e (e, rowid, body) VALUES ('delete', old.id, old.body); END;
+        CREATE VIRTUAL TABLE IF NOT EXISTS words USING fts5vocab(f, row);
+        CREATE VIRTUAL TABLE IF NOT EXISTS r USING rtree(id, x0, x1, +label)
+        """
 
-        @Test("Commands keep the indexes, and queries search and rank them")
-        func search() throws {
-            let bench = try Bench(Self.schema)
-            try bench.execute(
-                "INSERT INTO f VALUES ('raft log', ''), ('log log', '')",
-                "INSERT INTO r VALUES (1, 0, 2, 'a'), (2, 5, 6, 'b')"
-            )
-            try bench.restart()
-            let best: SQLStatement = "SELECT highlight(f, 0, '<', '>') FROM f WHERE f MATCH 'log' ORDER BY rank LIMIT 1"
-            #expect(try bench.rows(best) == [["<log> <log>"]])
-            #expect(try bench.rows("SELECT label, rtreecheck('r') FROM r WHERE x0 > 3") == [["b", "ok"]])
-            try bench.execute("ALTER TABLE r RENAME TO s; ALTER TABLE f RENAME TO g; DROP TABLE s")
-            #expect(try bench.rows("SELECT count(*) FROM g('raft')") == [[1]])
+    @Test("Commands keep the indexes, and queries search and rank them")
+    func search() throws {
+        let bench = try Bench(Self.schema)
+        try bench.execute(
+            "INSERT INTO f VALUES ('raft log', ''), ('log log', '')",
+            "INSERT INTO r VALUES (1, 0, 2, 'a'), (2, 5, 6, 'b')"
+        )
+        try bench.restart()
+        let best: SQLStatement = "SELECT highlight(f, 0, '<', '>') FROM f WHERE f MATCH 'log' ORDER BY rank LIMIT 1"
+        #expect(try bench.rows(best) == [["<log> <log>"]])
+        #expect(try bench.rows("SELECT label, rtreecheck('r') FROM r WHERE x0 > 3") == [["b", "ok"]])
+        try bench.execute("ALTER TABLE r RENAME TO s; ALTER TABLE f RENAME TO g; DROP TABLE s")
+        #expect(try bench.rows("SELECT count(*) FROM g('raft')") == [[1]])
+    }
+
+    @Test(
+        "Statements that could damage an index, halt the members or differ between them are refused",
+        arguments: [
+            ("DELETE FROM f_data", "may not be modified"), ("DROP TABLE r_node", "may not be dropped"),
+            ("CREATE TRIGGER x AFTER INSERT ON f_data BEGIN SELECT 1; END", "trigger"),
+            ("CREATE UNIQUE INDEX x ON r_rowid (nodeno)", "belongs to a virtual table"),
+            ("CREATE TABLE x (a REFERENCES F_DATA)", "belongs to a virtual table"),
+            ("CREATE TABLE x_content (a); CREATE VIRTUAL TABLE x USING fts5(a, content = '')", "belongs to"),
+            ("CREATE VIRTUAL TABLE temp.x USING fts5(a)", "temporary"),
+            ("SELECT rank FROM f('a')", "only in a query"), ("SELECT bm25(f) FROM f('a')", "only in a query"),
+            ("INSERT INTO doc (body) SELECT f FROM f", "only before MATCH"),
+            ("UPDATE f SET b = F WHERE f MATCH 'a'", "only before MATCH"),
+            (
+                "CREATE TRIGGER x AFTER DELETE ON doc BEGIN SELECT 1 FROM f WHERE f > 5; END; DELETE FROM doc",
+                "MATCH"
+            ),
+            ("CREATE VIRTUAL TABLE x USING fts5(a, tok = 'porter trigram case_sensitive')", "has no value"),
+            (
+                "CREATE VIEW v AS SELECT a FROM x; CREATE VIRTUAL TABLE x USING fts5(a, content = v)",
+                "must not come"
+            ),
+            ("CREATE VIRTUAL TABLE x USING fts5(a, content = y); ALTER TABLE f RENAME TO y", "must not come"),
+            ("PRAGMA data_version", "only in a query"), ("SELECT * FROM pragma_data_version", "with a query"),
+            ("INSERT INTO e (e, rowid, body) VALUES ('delete', 1, 'never added')", "malformed"),
+        ])
+    func refusals(sql: String, reason: String) throws {
+        let bench = try Bench(Self.schema)
+        #expect(try bench.reason(sql).contains(reason))
+        try bench.execute("INSERT INTO f VALUES ('a', 'b'); INSERT INTO r VALUES (1, 0, 1, '')")
+    }
+
+    @Test("MATCH works in commands, also beside another virtual table")
+    func matching() throws {
+        let bench = try Bench(Self.schema + "; INSERT INTO f VALUES ('a', 'b')")
+        #expect(try bench.execute("UPDATE f SET b = 'c' WHERE f MATCH 'a'")[0].changes == 1)
+        let join: SQLStatement = #"; SELECT j.type FROM json_each('["c"]') j, f WHERE f MATCH j.value"#
+        #expect(try bench.execute(join)[0].rows == [["text"]])
+    }
+
+    @Test("A write during a read of the vocabulary, and one over the limit after R-Tree, do not halt the member")
+    func endedStatements() throws {
+        let bench = try Bench(Self.schema + "; INSERT INTO r VALUES (1, 2, 3, '')") {
+            $0.limits.writtenBytes = 20_000
         }
+        try bench.execute("INSERT INTO f (f, rank) VALUES ('hashsize', 32); INSERT INTO f (a) VALUES ('x abc abc')")
+        _ = try bench.reason("INSERT INTO f (a) SELECT term FROM words LIMIT 20")
+        try bench.execute("CREATE TABLE plain (a)")
+        let large = "INSERT INTO r VALUES (2, 2, 3, ''); INSERT INTO plain VALUES (zeroblob(20000))"
+        #expect(try bench.reason(large).contains("writes more than"))
+        try bench.execute("INSERT INTO plain VALUES (1)")
+    }
 
-        @Test(
-            "Statements that could damage an index, halt the members or differ between them are refused",
-            arguments: [
-                ("DELETE FROM f_data", "may not be modified"), ("DROP TABLE r_node", "may not be dropped"),
-                ("CREATE TRIGGER x AFTER INSERT ON f_data BEGIN SELECT 1; END", "trigger"),
-                ("CREATE UNIQUE INDEX x ON r_rowid (nodeno)", "belongs to a virtual table"),
-                ("CREATE TABLE x (a REFERENCES F_DATA)", "belongs to a virtual table"),
-                ("CREATE TABLE x_content (a); CREATE VIRTUAL TABLE x USING fts5(a, content = '')", "belongs to"),
-                ("CREATE VIRTUAL TABLE temp.x USING fts5(a)", "temporary"),
-                ("SELECT rank FROM f('a')", "only in a query"), ("SELECT bm25(f) FROM f('a')", "only in a query"),
-                ("INSERT INTO doc (body) SELECT f FROM f", "only before MATCH"),
-                ("UPDATE f SET b = F WHERE f MATCH 'a'", "only before MATCH"),
-                (
-                    "CREATE TRIGGER x AFTER DELETE ON doc BEGIN SELECT 1 FROM f WHERE f > 5; END; DELETE FROM doc",
-                    "MATCH"
-                ),
-                ("CREATE VIRTUAL TABLE x USING fts5(a, tok = 'porter trigram case_sensitive')", "has no value"),
-                (
-                    "CREATE VIEW v AS SELECT a FROM x; CREATE VIRTUAL TABLE x USING fts5(a, content = v)",
-                    "must not come"
-                ),
-                ("CREATE VIRTUAL TABLE x USING fts5(a, content = y); ALTER TABLE f RENAME TO y", "must not come"),
-                ("PRAGMA data_version", "only in a query"), ("SELECT * FROM pragma_data_version", "with a query"),
-                ("INSERT INTO e (e, rowid, body) VALUES ('delete', 1, 'never added')", "malformed"),
-            ])
-        func refusals(sql: String, reason: String) throws {
-            let bench = try Bench(Self.schema)
-            #expect(try bench.reason(sql).contains(reason))
-            try bench.execute("INSERT INTO f VALUES ('a', 'b'); INSERT INTO r VALUES (1, 0, 1, '')")
-        }
+    @Test("The steps of a module's own statements do not add up from one command to the next")
+    func steps() throws {
+        let bench = try Bench(Self.schema) { $0.limits.commandSteps = 2000 }
+        for _ in 0..<300 { try bench.execute("INSERT INTO f VALUES ('a', 'b')", commits: false) }
+    }
 
-        @Test("MATCH works in commands, also beside another virtual table")
-        func matching() throws {
-            let bench = try Bench(Self.schema + "; INSERT INTO f VALUES ('a', 'b')")
-            #expect(try bench.execute("UPDATE f SET b = 'c' WHERE f MATCH 'a'")[0].changes == 1)
-            let join: SQLStatement = #"; SELECT j.type FROM json_each('["c"]') j, f WHERE f MATCH j.value"#
-            #expect(try bench.execute(join)[0].rows == [["text"]])
-        }
-
-        @Test("A write during a read of the vocabulary, and one over the limit after R-Tree, do not halt the member")
-        func endedStatements() throws {
-            let bench = try Bench(Self.schema + "; INSERT INTO r VALUES (1, 2, 3, '')") {
-                $0.limits.writtenBytes = 20_000
+    @Test(
+        "Members with other batches and restarts have the same results and the same state",
+        arguments: 1...(isProving ? 20 : 2))
+    func sameOnEveryMember(seed: Int) throws {
+        var random = SeededRandom(seed: UInt64(seed))
+        let log =
+            [Self.schema]
+            + (0..<500).map { _ in
+                (0...random.index(below: 3)).map { _ in Self.statement(&random) }.joined(separator: "; ")
             }
-            try bench.execute("INSERT INTO f (f, rank) VALUES ('hashsize', 32); INSERT INTO f (a) VALUES ('x abc abc')")
-            _ = try bench.reason("INSERT INTO f (a) SELECT term FROM words LIMIT 20")
-            try bench.execute("CREATE TABLE plain (a)")
-            let large = "INSERT INTO r VALUES (2, 2, 3, ''); INSERT INTO plain VALUES (zeroblob(20000))"
-            #expect(try bench.reason(large).contains("writes more than"))
-            try bench.execute("INSERT INTO plain VALUES (1)")
-        }
-
-        @Test("The steps of a module's own statements do not add up from one command to the next")
-        func steps() throws {
-            let bench = try Bench(Self.schema) { $0.limits.commandSteps = 2000 }
-            for _ in 0..<300 { try bench.execute("INSERT INTO f VALUES ('a', 'b')", commits: false) }
-        }
-
-        @Test(
-            "Members with other batches and restarts have the same results and the same state",
-            arguments: 1...(isProving ? 20 : 2))
-        func sameOnEveryMember(seed: Int) throws {
-            var random = SeededRandom(seed: UInt64(seed))
-            let log =
-                [Self.schema]
-                + (0..<500).map { _ in
-                    (0...random.index(below: 3)).map { _ in Self.statement(&random) }.joined(separator: "; ")
-                }
-            let first = try Self.apply(log, batch: 1, restarts: 0, &random)
-            #expect(first.outcomes.count { $0.hasPrefix("[") } > 200, "most commands succeed")
-            for (batch, restarts) in [(1, 500), (7, 300), (300, 0)] as [(Int, UInt64)] {
-                let other = try Self.apply(log, batch: batch, restarts: restarts, &random)
-                if let index = log.indices.first(where: { first.outcomes[$0] != other.outcomes[$0] }) {
-                    Issue.record(
-                        "batches of \(batch), \(log[index]): \(first.outcomes[index]), \(other.outcomes[index])")
-                }
-                #expect(first.digest == other.digest, "batches of \(batch)")
+        let first = try Self.apply(log, batch: 1, restarts: 0, &random)
+        #expect(first.outcomes.count { $0.hasPrefix("[") } > 200, "most commands succeed")
+        for (batch, restarts) in [(1, 500), (7, 300), (300, 0)] as [(Int, UInt64)] {
+            let other = try Self.apply(log, batch: batch, restarts: restarts, &random)
+            if let index = log.indices.first(where: { first.outcomes[$0] != other.outcomes[$0] }) {
+                Issue.record(
+                    "batches of \(batch), \(log[index]): \(first.outcomes[index]), \(other.outcomes[index])")
             }
-        }
-
-        /// Applies a log as a node does. `restarts` is the chance of one after each batch, in thousandths.
-        private static func apply(_ log: [String], batch: Int, restarts: UInt64, _ random: inout SeededRandom) throws
-            -> (
-                outcomes: [String], digest: Int
-            )
-        {
-            let bench = try Bench()
-            var outcomes: [String] = []
-            var end = min(batch, log.count)
-            while outcomes.count < log.count {
-                let start = outcomes.count
-                do {
-                    for index in start..<end {
-                        bench.machine.advance(to: EntryPosition(index: LogIndex(UInt64(index + 2))))
-                        do {
-                            outcomes.append(
-                                "\(try bench.machine.apply(SQLBatch([SQLStatement(log[index])], time: 0)))")
-                        } catch let refusal as CommandRefused {
-                            outcomes.append(refusal.description)
-                        }
-                    }
-                } catch is TransactionLost {
-                    bench.machine.rollback()
-                    end = outcomes.count
-                    outcomes.removeSubrange(start...)
-                    continue
-                }
-                try bench.machine.commit([])
-                if random.chance(restarts) { try bench.restart() }
-                end = min(end + batch, log.count)
-            }
-            return (outcomes, try bytes { try bench.machine.snapshot()?.writeForDigest(to: $0) }.hashValue)
-        }
-
-        private static func statement(_ random: inout SeededRandom) -> String {
-            let id = random.index(below: 200)
-            let word = "w\(random.index(below: 30))"
-            let text =
-                "'" + (0...random.index(below: 12)).map { _ in "w\(random.index(below: 30))" }.joined(separator: " ")
-                + "'"
-            let many = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40)"
-            let usual = [
-                "INSERT INTO f VALUES (\(text), hex(randomblob(3)))",
-                "REPLACE INTO f (rowid, a) VALUES (\(id), \(text))",
-                "\(many) INSERT INTO f (a) SELECT \(text) || i FROM n", "UPDATE f SET b = \(text) WHERE rowid = \(id)",
-                "DELETE FROM f WHERE f MATCH '\(word) AND w1'", "INSERT INTO doc (body) VALUES (\(text))",
-                "DELETE FROM doc WHERE id % 50 = \(id)", "REPLACE INTO r VALUES (\(id), \(id) / 7.0, \(id), \(text))",
-                "\(many) INSERT INTO r (x0, x1) SELECT abs(random() % 90), 90 + i FROM n",
-                "DELETE FROM r WHERE x0 BETWEEN \(id) AND \(id + 3)", "UPDATE r SET x1 = x1 + 1 WHERE id = \(id)",
-                "SELECT rowid, a FROM f('\(word)') LIMIT 2",
-                "SELECT id FROM r WHERE x0 > \(id) LIMIT 3",
-                "SELECT count(*) FROM e('\(word) w')", "SELECT * FROM words WHERE term = '\(word)'",
-                "SELECT changes(), total_changes(), last_insert_rowid(), (SELECT sum(length(block)) FROM f_data)",
-            ]
-            let settings = [
-                "'pgsz', 64", "'pgsz', 1000", "'automerge', 0", "'automerge', 2", "'crisismerge', 3", "'merge', 5",
-                "'hashsize', 99",
-            ]
-            let rare = [
-                "wrong", "INSERT INTO f (rowid) VALUES (\(id))", "INSERT OR ROLLBACK INTO doc VALUES (\(id), \(text))",
-                "INSERT OR FAIL INTO r VALUES (\(id + 900), 0, 1, ''), (\(id), 1, 0, '')",
-                "INSERT INTO r (x0, x1) SELECT x0, x1 FROM r LIMIT 2",
-                "UPDATE r SET x1 = x1 + (SELECT count(*) FROM r s WHERE s.x0 < r.x0) WHERE id < 5",
-                "INSERT INTO f (f) VALUES ('\(random.pick(["optimize", "rebuild", "integrity-check"]))')",
-                "INSERT INTO e (e) VALUES ('\(random.pick(["delete-all", "rebuild", "rebuild"]))')",
-                "INSERT INTO e (e, rank) VALUES ('integrity-check', 1)",
-                "INSERT INTO e (e, rowid, body) VALUES ('delete', \(id), \(text))",
-                "INSERT INTO f (f, rank) VALUES (\(random.pick(settings)))\(random.pick(["", "; wrong"]))",
-                "CREATE TABLE x (a UNIQUE); CREATE INDEX y ON x (a); DROP INDEX y; DROP TABLE x",
-                "ALTER TABLE \(random.pick(["f", "r"])) RENAME TO x; wrong",
-                "ALTER TABLE r RENAME TO x; ALTER TABLE x RENAME TO r",
-                "DROP TABLE \(random.pick(["f", "r"])); \(random.pick([schema, "wrong", "wrong"]))",
-                "PRAGMA foreign_keys = OFF",
-            ]
-            return random.pick(random.chance(150) ? rare : usual)
+            #expect(first.digest == other.digest, "batches of \(batch)")
         }
     }
+
+    /// Applies a log as a node does. `restarts` is the chance of one after each batch, in thousandths.
+    private static func apply(_ log: [String], batch: Int, restarts: UInt64, _ random: inout SeededRandom) throws
+        -> (
+            outcomes: [String], digest: Int
+        )
+    {
+        let bench = try Bench()
+        var outcomes: [String] = []
+        var end = min(batch, log.count)
+        while outcomes.count < log.count {
+            let start = outcomes.count
+            do {
+                for index in start..<end {
+                    bench.machine.advance(to: EntryPosition(index: LogIndex(UInt64(index + 2))))
+                    do {
+                        outcomes.append(
+                            "\(try bench.machine.apply(SQLBatch([SQLStatement(log[index])], time: 0)))")
+                    } catch let refusal as CommandRefused {
+                        outcomes.append(refusal.description)
+                    }
+                }
+            } catch is TransactionLost {
+                bench.machine.rollback()
+                end = outcomes.count
+                outcomes.removeSubrange(start...)
+                continue
+            }
+            try bench.machine.commit([])
+            if random.chance(restarts) { try bench.restart() }
+            end = min(end + batch, log.count)
+        }
+        return (outcomes, try bytes { try bench.machine.snapshot()?.writeForDigest(to: $0) }.hashValue)
+    }
+
+    private static func statement(_ random: inout SeededRandom) -> String {
+        let id = random.index(below: 200)
+        let word = "w\(random.index(below: 30))"
+        let text =
+            "'" + (0...random.index(below: 12)).map { _ in "w\(random.index(below: 30))" }.joined(separator: " ")
+            + "'"
+        let many = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40)"
+        let usual = [
+            "INSERT INTO f VALUES (\(text), hex(randomblob(3)))",
+            "REPLACE INTO f (rowid, a) VALUES (\(id), \(text))",
+            "\(many) INSERT INTO f (a) SELECT \(text) || i FROM n", "UPDATE f SET b = \(text) WHERE rowid = \(id)",
+            "DELETE FROM f WHERE f MATCH '\(word) AND w1'", "INSERT INTO doc (body) VALUES (\(text))",
+            "DELETE FROM doc WHERE id % 50 = \(id)", "REPLACE INTO r VALUES (\(id), \(id) / 7.0, \(id), \(text))",
+            "\(many) INSERT INTO r (x0, x1) SELECT abs(random() % 90), 90 + i FROM n",
+            "DELETE FROM r WHERE x0 BETWEEN \(id) AND \(id + 3)", "UPDATE r SET x1 = x1 + 1 WHERE id = \(id)",
+            "SELECT rowid, a FROM f('\(word)') LIMIT 2",
+            "SELECT id FROM r WHERE x0 > \(id) LIMIT 3",
+            "SELECT count(*) FROM e('\(word) w')", "SELECT * FROM words WHERE term = '\(word)'",
+            "SELECT changes(), total_changes(), last_insert_rowid(), (SELECT sum(length(block)) FROM f_data)",
+        ]
+        let settings = [
+            "'pgsz', 64", "'pgsz', 1000", "'automerge', 0", "'automerge', 2", "'crisismerge', 3", "'merge', 5",
+            "'hashsize', 99",
+        ]
+        let rare = [
+            "wrong", "INSERT INTO f (rowid) VALUES (\(id))", "INSERT OR ROLLBACK INTO doc VALUES (\(id), \(text))",
+            "INSERT OR FAIL INTO r VALUES (\(id + 900), 0, 1, ''), (\(id), 1, 0, '')",
+            "INSERT INTO r (x0, x1) SELECT x0, x1 FROM r LIMIT 2",
+            "UPDATE r SET x1 = x1 + (SELECT count(*) FROM r s WHERE s.x0 < r.x0) WHERE id < 5",
+            "INSERT INTO f (f) VALUES ('\(random.pick(["optimize", "rebuild", "integrity-check"]))')",
+            "INSERT INTO e (e) VALUES ('\(random.pick(["delete-all", "rebuild", "rebuild"]))')",
+            "INSERT INTO e (e, rank) VALUES ('integrity-check', 1)",
+            "INSERT INTO e (e, rowid, body) VALUES ('delete', \(id), \(text))",
+            "INSERT INTO f (f, rank) VALUES (\(random.pick(settings)))\(random.pick(["", "; wrong"]))",
+            "CREATE TABLE x (a UNIQUE); CREATE INDEX y ON x (a); DROP INDEX y; DROP TABLE x",
+            "ALTER TABLE \(random.pick(["f", "r"])) RENAME TO x; wrong",
+            "ALTER TABLE r RENAME TO x; ALTER TABLE x RENAME TO r",
+            "DROP TABLE \(random.pick(["f", "r"])); \(random.pick([schema, "wrong", "wrong"]))",
+            "PRAGMA foreign_keys = OFF",
+        ]
+        return random.pick(random.chance(150) ? rare : usual)
+    }
+}
 #endif

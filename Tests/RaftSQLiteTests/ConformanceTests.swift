@@ -1,50 +1,50 @@
 #if SQLite
-    import Foundation
-    import RaftCrashRecorder
-    import RaftSQLite
-    import RaftTesting
-    import TestHelpers
-    import Testing
+import Foundation
+import RaftCrashRecorder
+import RaftSQLite
+import RaftTesting
+import TestHelpers
+import Testing
 
-    @Suite("The conformance of SQLiteStore")
-    struct ConformanceTests {
-        private static func command(_ random: inout SeededRandom) -> Scripts.Command {
-            let (name, number) = (random.index(below: 6), random.index(below: 8))
-            let commands: [Scripts.Command] = [
-                Scripts.Command(
-                    "INSERT INTO item (name, value) VALUES (\(name), randomblob(\(number * 500)));"
-                        + "SELECT last_insert_rowid()"),
-                "INSERT OR ROLLBACK INTO item (name) VALUES (\(name)), (\(number))",
-                Scripts.Command(
-                    "UPDATE item SET value = datetime() WHERE name < \(name); SELECT changes(), total_changes()",
-                    at: number == 0 ? nil : Date(timeIntervalSince1970: Double(number))),
-                "DELETE FROM item WHERE name = \(name)",
-                "INSERT INTO part VALUES (\(number))",
-                "REPLACE INTO alarm VALUES ($second + \(number))",
-                "CREATE VIRTUAL TABLE IF NOT EXISTS words USING fts5(text); INSERT INTO words VALUES (\(name))",
-            ]
-            return commands[random.index(below: commands.count)]
-        }
-
-        @Test(
-            "SQLiteStore keeps the contract, with power cuts and faults at every system call (C5, C13, C14, S11)",
-            arguments: 1...(isProving ? 4 : 1) as ClosedRange<UInt64>)
-        func conformance(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 256 << 20) }
-
-        @Test(
-            "SQLiteStore keeps the contract while checkpoints run in the background", .enabled(if: isProving),
-            arguments: 1...4 as ClosedRange<UInt64>)
-        func checkpoints(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 1 << 20) }
-
-        private func check(seed: UInt64, writeAheadLimit: Int) async throws {
-            var options = StoredMachineConformanceOptions()
-            (options.seed, options.recorder) = (seed, .systemCalls)
-            let suite = StoredMachineConformance(
-                options: options, make: { SQLiteStore(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
-                command: Self.command,
-                queries: ["SELECT count(*) FROM sqlite_schema"],
-                state: { try $0.texts("SELECT * FROM item; SELECT * FROM part; SELECT * FROM alarm") })
-            try await suite.check().requireConformance()
-        }
+@Suite("The conformance of SQLiteStore")
+struct ConformanceTests {
+    private static func command(_ random: inout SeededRandom) -> Scripts.Command {
+        let (name, number) = (random.index(below: 6), random.index(below: 8))
+        let commands: [Scripts.Command] = [
+            Scripts.Command(
+                "INSERT INTO item (name, value) VALUES (\(name), randomblob(\(number * 500)));"
+                    + "SELECT last_insert_rowid()"),
+            "INSERT OR ROLLBACK INTO item (name) VALUES (\(name)), (\(number))",
+            Scripts.Command(
+                "UPDATE item SET value = datetime() WHERE name < \(name); SELECT changes(), total_changes()",
+                at: number == 0 ? nil : Date(timeIntervalSince1970: Double(number))),
+            "DELETE FROM item WHERE name = \(name)",
+            "INSERT INTO part VALUES (\(number))",
+            "REPLACE INTO alarm VALUES ($second + \(number))",
+            "CREATE VIRTUAL TABLE IF NOT EXISTS words USING fts5(text); INSERT INTO words VALUES (\(name))",
+        ]
+        return commands[random.index(below: commands.count)]
     }
+
+    @Test(
+        "SQLiteStore keeps the contract, with power cuts and faults at every system call (C5, C13, C14, S11)",
+        arguments: 1...(isProving ? 4 : 1) as ClosedRange<UInt64>)
+    func conformance(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 256 << 20) }
+
+    @Test(
+        "SQLiteStore keeps the contract while checkpoints run in the background", .enabled(if: isProving),
+        arguments: 1...4 as ClosedRange<UInt64>)
+    func checkpoints(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 1 << 20) }
+
+    private func check(seed: UInt64, writeAheadLimit: Int) async throws {
+        var options = StoredMachineConformanceOptions()
+        (options.seed, options.recorder) = (seed, .systemCalls)
+        let suite = StoredMachineConformance(
+            options: options, make: { SQLiteStore(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
+            command: Self.command,
+            queries: ["SELECT count(*) FROM sqlite_schema"],
+            state: { try $0.texts("SELECT * FROM item; SELECT * FROM part; SELECT * FROM alarm") })
+        try await suite.check().requireConformance()
+    }
+}
 #endif

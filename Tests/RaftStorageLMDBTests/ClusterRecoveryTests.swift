@@ -273,14 +273,14 @@ struct ClusterRecoveryTests {
     }
 
     #if TestBuild
-        @Test(
-            "The crash test detects a recovery that is not atomic (Q1)",
-            .enabled(if: Mutation.hasSwitches),
-            arguments: [Mutation.recoverInTwoCommits])
-        func switches(rule: Mutation) async throws {
-            #expect(try await !rule.during { try crashes() }.problems.isEmpty)
-            #expect(MutationCatalogue.modules[rule] != nil && rule.rule == "Q1")
-        }
+    @Test(
+        "The crash test detects a recovery that is not atomic (Q1)",
+        .enabled(if: Mutation.hasSwitches),
+        arguments: [Mutation.recoverInTwoCommits])
+    func switches(rule: Mutation) async throws {
+        #expect(try await !rule.during { try crashes() }.problems.isEmpty)
+        #expect(MutationCatalogue.modules[rule] != nil && rule.rule == "Q1")
+    }
     #endif
 
     /// Tries every state that a crash during a recovery can leave. Returns the states that are neither the old one nor

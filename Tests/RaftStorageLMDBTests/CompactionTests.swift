@@ -202,13 +202,13 @@ struct CompactionTests {
     }
 
     #if TestBuild
-        @Test(
-            "The conformance suite detects a new file that is used before it is durable (D14)",
-            .enabled(if: Mutation.hasSwitches))
-        func switches() async throws {
-            let property = ConformanceProperty.powerLostAtAnyCall
-            let report = await Mutation.compactWithoutSync.during { await Self.suite().check(only: [property.name]) }
-            #expect(!report.isConforming)
-        }
+    @Test(
+        "The conformance suite detects a new file that is used before it is durable (D14)",
+        .enabled(if: Mutation.hasSwitches))
+    func switches() async throws {
+        let property = ConformanceProperty.powerLostAtAnyCall
+        let report = await Mutation.compactWithoutSync.during { await Self.suite().check(only: [property.name]) }
+        #expect(!report.isConforming)
+    }
     #endif
 }

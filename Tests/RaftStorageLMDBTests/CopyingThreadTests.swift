@@ -81,16 +81,16 @@ struct CopyingThreadTests {
     func crashes() throws { try crashAtEachCall() }
 
     #if TestBuild
-        @Test(
-            "That test detects a copy that is not durable (D9)", .enabled(if: Mutation.hasSwitches),
-            .disabled(if: isSanitized))
-        func switches() async {
-            let error = await #expect(throws: (any Error).self) {
-                try await Mutation.commitWithoutMetaSync.during { try crashAtEachCall() }
-            }
-            // A start may also refuse the damaged files.
-            #expect(error is Loss || (error as? StorageError)?.code == .damaged)
+    @Test(
+        "That test detects a copy that is not durable (D9)", .enabled(if: Mutation.hasSwitches),
+        .disabled(if: isSanitized))
+    func switches() async {
+        let error = await #expect(throws: (any Error).self) {
+            try await Mutation.commitWithoutMetaSync.during { try crashAtEachCall() }
         }
+        // A start may also refuse the damaged files.
+        #expect(error is Loss || (error as? StorageError)?.code == .damaged)
+    }
     #endif
 
     @Test("An error or a full disk at a call of either thread loses nothing (D2, D4)", arguments: [false, true])

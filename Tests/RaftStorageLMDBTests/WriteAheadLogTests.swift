@@ -128,27 +128,27 @@ struct WriteAheadLogTests {
     }
 
     #if TestBuild
-        @Test(
-            "These tests detect each rule that is broken on purpose (D8, D9, D11)", .enabled(if: Mutation.hasSwitches))
-        func switches() async throws {
-            let last = try? await Mutation.reuseUncopied.during { try lastAfterWrapping() }
-            #expect(last != 40)
+    @Test(
+        "These tests detect each rule that is broken on purpose (D8, D9, D11)", .enabled(if: Mutation.hasSwitches))
+    func switches() async throws {
+        let last = try? await Mutation.reuseUncopied.during { try lastAfterWrapping() }
+        #expect(last != 40)
 
-            var image = try killed(afterCommits: 9)
-            try spoil(&image, block: 3)
-            #expect(try await Mutation.ignoreLostRecord.during { try found(in: image) }.terms.last.index == 2)
+        var image = try killed(afterCommits: 9)
+        try spoil(&image, block: 3)
+        #expect(try await Mutation.ignoreLostRecord.during { try found(in: image) }.terms.last.index == 2)
 
-            let other = try TemporaryDirectory()
-            try other.open(Self.options()).close()
-            var mixed = try DirectoryImage(of: other.data, skipping: Self.scratch)
-            mixed.files["raft.journal"] = try killed(afterCommits: 9).files["raft.journal"]
-            // A clean shutdown would make the write-ahead log irrelevant.
-            let storage = try other.open(Self.options())
-            mixed.files["raft.mdb"] = try DirectoryImage(of: other.data, skipping: Self.scratch).files["raft.mdb"]
-            storage.close()
-            #expect(throws: StorageError.self) { try found(in: mixed) }
-            #expect(try await Mutation.takeForeignWriteAheadLog.during { try found(in: mixed) }.terms.last.index == 9)
-        }
+        let other = try TemporaryDirectory()
+        try other.open(Self.options()).close()
+        var mixed = try DirectoryImage(of: other.data, skipping: Self.scratch)
+        mixed.files["raft.journal"] = try killed(afterCommits: 9).files["raft.journal"]
+        // A clean shutdown would make the write-ahead log irrelevant.
+        let storage = try other.open(Self.options())
+        mixed.files["raft.mdb"] = try DirectoryImage(of: other.data, skipping: Self.scratch).files["raft.mdb"]
+        storage.close()
+        #expect(throws: StorageError.self) { try found(in: mixed) }
+        #expect(try await Mutation.takeForeignWriteAheadLog.during { try found(in: mixed) }.terms.last.index == 9)
+    }
     #endif
 
     // MARK: What waits

@@ -8,9 +8,9 @@ private struct UserFailure: Error { var description: String }
 /// function of the C library would change the user of all threads.
 public func asUser<Result>(_ user: UInt32, _ body: () throws -> Result) throws -> Result {
     #if arch(arm64)
-        let setresuid = 147
+    let setresuid = 147
     #else
-        let setresuid = 117
+    let setresuid = 117
     #endif
     typealias SystemCall = @convention(c) (Int, UInt32, UInt32, UInt32) -> Int
     guard let symbol = dlsym(nil, "syscall") else { throw UserFailure(description: "there is no syscall") }

@@ -220,10 +220,10 @@ struct RaftBench: AsyncParsableCommand {
                 .run(KeyValueTable.Row.named(rows), printer: printer)
         case .sql:
             #if SQLite
-                try await SQLTable(mebibytes: database ?? 4096, runs: runs, duration: duration ?? 2)
-                    .run(SQLTable.Row.named(rows), printer: printer)
+            try await SQLTable(mebibytes: database ?? 4096, runs: runs, duration: duration ?? 2)
+                .run(SQLTable.Row.named(rows), printer: printer)
             #else
-                throw BenchError("--table sql needs SQLite: build with --traits default,SQLite", isUsage: true)
+            throw BenchError("--table sql needs SQLite: build with --traits default,SQLite", isUsage: true)
             #endif
         }
     }

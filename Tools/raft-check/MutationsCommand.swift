@@ -28,50 +28,50 @@ struct MutationsCommand: ParsableCommand {
     }
 
     #if TestBuild
-        func run() throws {
-            let mutations = Mutex(Mutation.allCases.makeIterator())
-            let survivors = Mutex(0)
-            DispatchQueue.concurrentPerform(iterations: jobs) { _ in
-                while let mutation = mutations.withLock({ $0.next() }) {
-                    let verdict = MutationCatalogue.judge(mutation)
-                    let hasSurvived = survives(mutation, verdict)
-                    if hasSurvived { survivors.withLock { $0 += 1 } }
-                    print((hasSurvived ? "SURVIVES  " : "") + line(mutation, verdict))
-                }
+    func run() throws {
+        let mutations = Mutex(Mutation.allCases.makeIterator())
+        let survivors = Mutex(0)
+        DispatchQueue.concurrentPerform(iterations: jobs) { _ in
+            while let mutation = mutations.withLock({ $0.next() }) {
+                let verdict = MutationCatalogue.judge(mutation)
+                let hasSurvived = survives(mutation, verdict)
+                if hasSurvived { survivors.withLock { $0 += 1 } }
+                print((hasSurvived ? "SURVIVES  " : "") + line(mutation, verdict))
             }
-            let failed = survivors.withLock { $0 }
-            print("\(Mutation.allCases.count - failed) passed, \(failed) failed")
-            if failed > 0 { throw ExitCode(1) }
         }
+        let failed = survivors.withLock { $0 }
+        print("\(Mutation.allCases.count - failed) passed, \(failed) failed")
+        if failed > 0 { throw ExitCode(1) }
+    }
 
-        /// Returns whether a check did not detect the mutation, or also fails without it.
-        private func survives(_ mutation: Mutation, _ verdict: MutationVerdict) -> Bool {
-            !verdict.isCaught
-                || verdict.simulator == nil && MutationCatalogue.simulated.contains(mutation)
-                || verdict.model == nil && MutationCatalogue.modelled[mutation] != nil
-                || verdict.simulator?.isBlind ?? false || verdict.model?.isBlind ?? false
+    /// Returns whether a check did not detect the mutation, or also fails without it.
+    private func survives(_ mutation: Mutation, _ verdict: MutationVerdict) -> Bool {
+        !verdict.isCaught
+            || verdict.simulator == nil && MutationCatalogue.simulated.contains(mutation)
+            || verdict.model == nil && MutationCatalogue.modelled[mutation] != nil
+            || verdict.simulator?.isBlind ?? false || verdict.model?.isBlind ?? false
+    }
+
+    private func line(_ mutation: Mutation, _ verdict: MutationVerdict) -> String {
+        var findings: [String] = []
+        if let found = verdict.simulator {
+            findings.append("simulator, seed \(found.seed)\(remark(found.isBlind)): \(found.property)")
         }
-
-        private func line(_ mutation: Mutation, _ verdict: MutationVerdict) -> String {
-            var findings: [String] = []
-            if let found = verdict.simulator {
-                findings.append("simulator, seed \(found.seed)\(remark(found.isBlind)): \(found.property)")
-            }
-            if let found = verdict.model {
-                findings.append(
-                    "model, \(found.root), \(found.states) states, \(found.depth) events\(remark(found.isBlind)): "
-                        + found.property)
-            }
-            if let suite = verdict.suite { findings.append("test, \(suite)") }
-            return pad(mutation.rule, 5) + pad(mutation.rawValue, 30)
-                + (findings.isEmpty ? "not detected" : findings.joined(separator: "; "))
+        if let found = verdict.model {
+            findings.append(
+                "model, \(found.root), \(found.states) states, \(found.depth) events\(remark(found.isBlind)): "
+                    + found.property)
         }
+        if let suite = verdict.suite { findings.append("test, \(suite)") }
+        return pad(mutation.rule, 5) + pad(mutation.rawValue, 30)
+            + (findings.isEmpty ? "not detected" : findings.joined(separator: "; "))
+    }
 
-        private func remark(_ isBlind: Bool) -> String { isBlind ? " (also fails without the mutation)" : "" }
+    private func remark(_ isBlind: Bool) -> String { isBlind ? " (also fails without the mutation)" : "" }
 
-        private func pad(_ text: String, _ width: Int) -> String {
-            text + String(repeating: " ", count: max(0, width - text.count))
-        }
+    private func pad(_ text: String, _ width: Int) -> String {
+        text + String(repeating: " ", count: max(0, width - text.count))
+    }
     #endif
 }
 
@@ -79,20 +79,20 @@ extension Mutation {
     /// Parses the value of the option `--mutation`.
     static func parse(_ name: String) throws -> Mutation {
         #if TestBuild
-            try requireSwitches()
-            guard let mutation = Mutation(rawValue: name) else {
-                throw ValidationError("use one of \(allCases.map(\.rawValue).joined(separator: ", "))")
-            }
-            return mutation
+        try requireSwitches()
+        guard let mutation = Mutation(rawValue: name) else {
+            throw ValidationError("use one of \(allCases.map(\.rawValue).joined(separator: ", "))")
+        }
+        return mutation
         #else
-            throw NoSwitches()
+        throw NoSwitches()
         #endif
     }
 
     /// Throws if this build cannot break rules.
     static func requireSwitches() throws {
         #if TestBuild
-            if hasSwitches { return }
+        if hasSwitches { return }
         #endif
         throw NoSwitches()
     }

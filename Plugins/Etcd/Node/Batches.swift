@@ -1,309 +1,308 @@
 #if Etcd
-    import NIOCore
-    import RaftCore
-    import RaftKeyValue
+import NIOCore
+import RaftCore
+import RaftKeyValue
 
-    /// Gathers the requests of all connections in one turn of the event loop, and passes them to the node together.
-    ///
-    /// The commands become one batch, the keep-alives one command in it, and the reads share one copy of the state
-    /// machine. A request that is rejected for lack of a leader is repeated, because etcd's clients do not repeat
-    /// writes.
-    final class Batches {
-        /// A request that waits for the node. Its `done` is called exactly once.
-        private struct Request<Value> {
-            /// The call that waits; nil for work that outlives its call.
-            let call: Call?
-            let deadline: NIODeadline
-            let bytes: Int
-            let kind: RequestBytes.Kind
-            /// The share of the ``CommandWindow`` that it has.
-            var weight = 0
-            let done: (Result<Value, EtcdError>) -> Void
+/// Gathers the requests of all connections in one turn of the event loop, and passes them to the node together.
+///
+/// The commands become one batch, the keep-alives one command in it, and the reads share one copy of the state
+/// machine. A request that is rejected for lack of a leader is repeated, because etcd's clients do not repeat
+/// writes.
+final class Batches {
+    /// A request that waits for the node. Its `done` is called exactly once.
+    private struct Request<Value> {
+        /// The call that waits; nil for work that outlives its call.
+        let call: Call?
+        let deadline: NIODeadline
+        let bytes: Int
+        let kind: RequestBytes.Kind
+        /// The share of the ``CommandWindow`` that it has.
+        var weight = 0
+        let done: (Result<Value, EtcdError>) -> Void
+    }
+
+    typealias Renewal = (timesToLive: ArraySlice<Duration?>, revision: Revision)
+
+    /// The time after which a request is repeated, unless a leader is found before.
+    private static var pause: TimeAmount { .milliseconds(20) }
+
+    let window: CommandWindow
+    private let node: LoopNode
+    private let limits: Limits
+    private var commands: [KeyValueCommand] = []
+    private var proposals: [Request<KeyValueOutput>] = []
+    private var renewals: [(leases: [LeaseID], request: Request<Renewal>)] = []
+    private var linearizableReads: [Request<KeyValueMachine>] = []
+    private var localReads: [Request<KeyValueMachine>] = []
+    private var repeats: [() -> Void] = []
+    /// The reads for which the node's state is fresh enough, and that wait for time or for room for their reply.
+    private var confirmedReads = FairQueue<ObjectIdentifier?, Request<KeyValueMachine>>()
+    private var isServingReads = false
+    /// The expensive commands that are applied, and wait for time to encode their reply.
+    private var applied = FairQueue<ObjectIdentifier?, (request: Request<KeyValueOutput>, output: KeyValueOutput)>()
+    private var isScheduled = false
+
+    init(_ node: LoopNode, _ limits: Limits) {
+        self.node = node
+        self.limits = limits
+        window = CommandWindow(on: node.loop, limits)
+    }
+
+    // MARK: Requests
+
+    func propose(
+        _ command: KeyValueCommand, for call: Call?, done: @escaping (Result<KeyValueOutput, EtcdError>) -> Void
+    ) {
+        guard let request = admit(call, as: .commands, done) else { return }
+        waitForWindow(request, command) { [self] in add(command, $0) }
+    }
+
+    /// - Parameter leases: At most `KeyValueLimits.batchCount`.
+    func renew(_ leases: [LeaseID], for call: Call, done: @escaping (Result<Renewal, EtcdError>) -> Void) {
+        guard let request = admit(call, as: .commands, done) else { return }
+        waitForWindow(request, .keepAlive(leases)) { [self] in add(leases, $0) }
+    }
+
+    /// Passes a copy of the state machine to `body` when the connection has room for a reply. Errors end the call.
+    func read(linearizable: Bool, for call: Call, _ body: @escaping (KeyValueMachine) throws -> Void) {
+        copyState(linearizable: linearizable, for: call) { result in
+            guard !call.hasEnded else { return }
+            do { try body(try result.get()) } catch { call.fail(error) }
         }
+    }
 
-        typealias Renewal = (timesToLive: ArraySlice<Duration?>, revision: Revision)
+    /// Reads for a caller that handles errors itself.
+    func copyState(linearizable: Bool, for call: Call, done: @escaping (Result<KeyValueMachine, EtcdError>) -> Void) {
+        if let request = admit(call, as: .reads, done) { add(read: request, linearizable: linearizable) }
+    }
 
-        /// The time after which a request is repeated, unless a leader is found before.
-        private static var pause: TimeAmount { .milliseconds(20) }
-
-        let window: CommandWindow
-        private let node: LoopNode
-        private let limits: Limits
-        private var commands: [KeyValueCommand] = []
-        private var proposals: [Request<KeyValueOutput>] = []
-        private var renewals: [(leases: [LeaseID], request: Request<Renewal>)] = []
-        private var linearizableReads: [Request<KeyValueMachine>] = []
-        private var localReads: [Request<KeyValueMachine>] = []
-        private var repeats: [() -> Void] = []
-        /// The reads for which the node's state is fresh enough, and that wait for time or for room for their reply.
-        private var confirmedReads = FairQueue<ObjectIdentifier?, Request<KeyValueMachine>>()
-        private var isServingReads = false
-        /// The expensive commands that are applied, and wait for time to encode their reply.
-        private var applied = FairQueue<ObjectIdentifier?, (request: Request<KeyValueOutput>, output: KeyValueOutput)>()
-        private var isScheduled = false
-
-        init(_ node: LoopNode, _ limits: Limits) {
-            self.node = node
-            self.limits = limits
-            window = CommandWindow(on: node.loop, limits)
+    private func admit<Value>(
+        _ call: Call?, as kind: RequestBytes.Kind, _ done: @escaping (Result<Value, EtcdError>) -> Void
+    ) -> Request<Value>? {
+        let bytes = call?.requestBytes ?? 0
+        // Work without a call follows an admitted request, so it is bounded too.
+        guard call?.connection.hold(bytes, for: kind) != false else {
+            done(.failure(.tooManyRequests))
+            return nil
         }
+        let deadline = call?.patience ?? node.loop.now + limits.patience
+        return Request(call: call, deadline: deadline, bytes: bytes, kind: kind, done: done)
+    }
 
-        // MARK: Requests
-
-        func propose(
-            _ command: KeyValueCommand, for call: Call?, done: @escaping (Result<KeyValueOutput, EtcdError>) -> Void
-        ) {
-            guard let request = admit(call, as: .commands, done) else { return }
-            waitForWindow(request, command) { [self] in add(command, $0) }
-        }
-
-        /// - Parameter leases: At most `KeyValueLimits.batchCount`.
-        func renew(_ leases: [LeaseID], for call: Call, done: @escaping (Result<Renewal, EtcdError>) -> Void) {
-            guard let request = admit(call, as: .commands, done) else { return }
-            waitForWindow(request, .keepAlive(leases)) { [self] in add(leases, $0) }
-        }
-
-        /// Passes a copy of the state machine to `body` when the connection has room for a reply. Errors end the call.
-        func read(linearizable: Bool, for call: Call, _ body: @escaping (KeyValueMachine) throws -> Void) {
-            copyState(linearizable: linearizable, for: call) { result in
-                guard !call.hasEnded else { return }
-                do { try body(try result.get()) } catch { call.fail(error) }
+    private func waitForWindow<Value>(
+        _ request: Request<Value>, _ command: KeyValueCommand, then start: @escaping (Request<Value>) -> Void
+    ) {
+        let cost = CommandWindow.Cost(of: command, requestBytes: request.bytes)
+        guard let call = request.call, !cost.isSmall else { return start(request) }
+        window.enter(cost, for: call, until: request.deadline) { [self] isAdmitted in
+            guard isAdmitted else {
+                return complete(request, .failure(node.hasLeader ? .tooManyRequests : .noLeader))
             }
+            var request = request
+            request.weight = cost.weight
+            start(request)
         }
+    }
 
-        /// Reads for a caller that handles errors itself.
-        func copyState(linearizable: Bool, for call: Call, done: @escaping (Result<KeyValueMachine, EtcdError>) -> Void)
-        {
-            if let request = admit(call, as: .reads, done) { add(read: request, linearizable: linearizable) }
+    private func complete<Value>(_ request: Request<Value>, _ result: Result<Value, EtcdError>) {
+        request.call?.connection.release(request.bytes, for: request.kind)
+        request.done(result)
+        // Only now is the reply counted instead.
+        if request.weight > 0, let call = request.call { window.leave(request.weight, of: call) }
+    }
+
+    private func add(_ command: KeyValueCommand, _ request: Request<KeyValueOutput>) {
+        commands.append(command)
+        proposals.append(request)
+        schedule()
+    }
+
+    private func add(_ leases: [LeaseID], _ request: Request<Renewal>) {
+        renewals.append((leases, request))
+        schedule()
+    }
+
+    private func add(read request: Request<KeyValueMachine>, linearizable: Bool) {
+        if linearizable { linearizableReads.append(request) } else { localReads.append(request) }
+        schedule()
+    }
+
+    // MARK: The end of a turn
+
+    private func schedule() {
+        guard !exchange(&isScheduled, with: true) else { return }
+        node.loop.assumeIsolated().execute { [self] in
+            joinRenewals()
+            isScheduled = false
+            if !commands.isEmpty { submit(exchange(&commands, with: []), exchange(&proposals, with: [])) }
+            if !linearizableReads.isEmpty { submit(exchange(&linearizableReads, with: []), linearizable: true) }
+            if !localReads.isEmpty { submit(exchange(&localReads, with: []), linearizable: false) }
         }
+    }
 
-        private func admit<Value>(
-            _ call: Call?, as kind: RequestBytes.Kind, _ done: @escaping (Result<Value, EtcdError>) -> Void
-        ) -> Request<Value>? {
-            let bytes = call?.requestBytes ?? 0
-            // Work without a call follows an admitted request, so it is bounded too.
-            guard call?.connection.hold(bytes, for: kind) != false else {
-                done(.failure(.tooManyRequests))
-                return nil
-            }
-            let deadline = call?.patience ?? node.loop.now + limits.patience
-            return Request(call: call, deadline: deadline, bytes: bytes, kind: kind, done: done)
-        }
-
-        private func waitForWindow<Value>(
-            _ request: Request<Value>, _ command: KeyValueCommand, then start: @escaping (Request<Value>) -> Void
-        ) {
-            let cost = CommandWindow.Cost(of: command, requestBytes: request.bytes)
-            guard let call = request.call, !cost.isSmall else { return start(request) }
-            window.enter(cost, for: call, until: request.deadline) { [self] isAdmitted in
-                guard isAdmitted else {
-                    return complete(request, .failure(node.hasLeader ? .tooManyRequests : .noLeader))
-                }
-                var request = request
-                request.weight = cost.weight
-                start(request)
-            }
-        }
-
-        private func complete<Value>(_ request: Request<Value>, _ result: Result<Value, EtcdError>) {
-            request.call?.connection.release(request.bytes, for: request.kind)
-            request.done(result)
-            // Only now is the reply counted instead.
-            if request.weight > 0, let call = request.call { window.leave(request.weight, of: call) }
-        }
-
-        private func add(_ command: KeyValueCommand, _ request: Request<KeyValueOutput>) {
-            commands.append(command)
-            proposals.append(request)
-            schedule()
-        }
-
-        private func add(_ leases: [LeaseID], _ request: Request<Renewal>) {
-            renewals.append((leases, request))
-            schedule()
-        }
-
-        private func add(read request: Request<KeyValueMachine>, linearizable: Bool) {
-            if linearizable { linearizableReads.append(request) } else { localReads.append(request) }
-            schedule()
-        }
-
-        // MARK: The end of a turn
-
-        private func schedule() {
-            guard !exchange(&isScheduled, with: true) else { return }
-            node.loop.assumeIsolated().execute { [self] in
-                joinRenewals()
-                isScheduled = false
-                if !commands.isEmpty { submit(exchange(&commands, with: []), exchange(&proposals, with: [])) }
-                if !linearizableReads.isEmpty { submit(exchange(&linearizableReads, with: []), linearizable: true) }
-                if !localReads.isEmpty { submit(exchange(&localReads, with: []), linearizable: false) }
-            }
-        }
-
-        private func submit(_ commands: [KeyValueCommand], _ requests: [Request<KeyValueOutput>]) {
-            node.run {
-                try await $0.propose(batch: commands)
-            } then: { [self] result in
-                switch result {
-                case .success(let outcomes):
-                    let end = node.loop.now + limits.turn
-                    for (index, request) in requests.enumerated() {
-                        switch outcomes[index] {
-                        case .success(let output) where request.weight > 0 && node.loop.now >= end:
-                            completeInTurn(request, output)
-                        case .success(let output): complete(request, .success(output))
-                        case .failure(let error):
-                            fail(request, with: EtcdError(error)) { [self, command = commands[index]] in
-                                add(command, request)
-                            }
-                        }
-                    }
-                case .failure where commands.count > 1:
-                    // Nothing was proposed, because one command is too large for the node. The others must not suffer.
-                    for (command, request) in zip(commands, requests) { submit([command], [request]) }
-                case .failure(let error):
-                    fail(requests[0], with: EtcdError(error)) { [self] in add(commands[0], requests[0]) }
-                }
-            }
-        }
-
-        private func submit(_ requests: [Request<KeyValueMachine>], linearizable: Bool) {
-            node.copyState(linearizable: linearizable) { [self] result in
+    private func submit(_ commands: [KeyValueCommand], _ requests: [Request<KeyValueOutput>]) {
+        node.run {
+            try await $0.propose(batch: commands)
+        } then: { [self] result in
+            switch result {
+            case .success(let outcomes):
                 let end = node.loop.now + limits.turn
-                for request in requests {
-                    let client = request.call.map { ObjectIdentifier($0.connection) }
-                    switch result {
-                    case .success(let machine):
-                        if node.loop.now < end, !confirmedReads.contains(client), isReady(request) {
-                            complete(request, .success(machine))
-                        } else {
-                            confirmedReads.append(request, for: client)
-                        }
+                for (index, request) in requests.enumerated() {
+                    switch outcomes[index] {
+                    case .success(let output) where request.weight > 0 && node.loop.now >= end:
+                        completeInTurn(request, output)
+                    case .success(let output): complete(request, .success(output))
                     case .failure(let error):
-                        fail(request, with: EtcdError(error), isIdempotent: true) { [self] in
-                            add(read: request, linearizable: linearizable)
+                        fail(request, with: EtcdError(error)) { [self, command = commands[index]] in
+                            add(command, request)
                         }
                     }
                 }
-                planConfirmedReads()
+            case .failure where commands.count > 1:
+                // Nothing was proposed, because one command is too large for the node. The others must not suffer.
+                for (command, request) in zip(commands, requests) { submit([command], [request]) }
+            case .failure(let error):
+                fail(requests[0], with: EtcdError(error)) { [self] in add(commands[0], requests[0]) }
             }
         }
+    }
 
-        // MARK: Replies that wait for their turn
-
-        private func completeInTurn(_ request: Request<KeyValueOutput>, _ output: KeyValueOutput) {
-            applied.append((request, output), for: request.call.map { ObjectIdentifier($0.connection) })
-            if applied.count == 1 { planApplied() }
-        }
-
-        private func planApplied() {
-            node.loop.afterPause { [self] in
-                let end = node.loop.now + limits.turn
-                while let (request, output) = applied.popFirst() {
-                    complete(request, .success(output))
-                    if node.loop.now >= end { break }
-                }
-                if !applied.isEmpty { planApplied() }
-            }
-        }
-
-        private func isReady(_ read: Request<KeyValueMachine>) -> Bool { read.call?.connection.hasRoom != false }
-
-        private func isOver(_ read: Request<KeyValueMachine>) -> Bool {
-            read.call?.hasEnded == true || node.loop.now >= read.deadline
-        }
-
-        private func planConfirmedReads() {
-            guard !confirmedReads.isEmpty, !exchange(&isServingReads, with: true) else { return }
-            node.loop.afterPause(confirmedReads.canPop(where: isReady) ? .milliseconds(1) : Self.pause) { [self] in
-                // A later state is fresh enough too. Keeping the earlier one would keep old values in memory.
-                node.copyState(linearizable: false) { [self] in serveConfirmedReads($0.mapError(EtcdError.init)) }
-            }
-        }
-
-        private func serveConfirmedReads(_ state: Result<KeyValueMachine, EtcdError>) {
+    private func submit(_ requests: [Request<KeyValueMachine>], linearizable: Bool) {
+        node.copyState(linearizable: linearizable) { [self] result in
             let end = node.loop.now + limits.turn
-            while let read = confirmedReads.popFirst(where: { isOver($0) || isReady($0) }) {
-                complete(read, isOver(read) ? .failure(.tooManyRequests) : state)
-                if node.loop.now >= end { break }
+            for request in requests {
+                let client = request.call.map { ObjectIdentifier($0.connection) }
+                switch result {
+                case .success(let machine):
+                    if node.loop.now < end, !confirmedReads.contains(client), isReady(request) {
+                        complete(request, .success(machine))
+                    } else {
+                        confirmedReads.append(request, for: client)
+                    }
+                case .failure(let error):
+                    fail(request, with: EtcdError(error), isIdempotent: true) { [self] in
+                        add(read: request, linearizable: linearizable)
+                    }
+                }
             }
-            isServingReads = false
             planConfirmedReads()
         }
-
-        // MARK: Renewals
-
-        private func joinRenewals() {
-            var rest = exchange(&renewals, with: [])[...]
-            while !rest.isEmpty {
-                var count = 0
-                let group = rest.prefix {
-                    count += $0.leases.count
-                    return count <= KeyValueLimits.batchCount
-                }
-                rest = rest.dropFirst(group.count)
-                // Each part decides for itself whether it is repeated.
-                let request = Request<KeyValueOutput>(call: nil, deadline: .distantPast, bytes: 0, kind: .commands) {
-                    [self] in distribute($0, to: group)
-                }
-                add(.keepAlive(group.flatMap(\.leases)), request)
-            }
-        }
-
-        private func distribute(
-            _ result: Result<KeyValueOutput, EtcdError>,
-            to group: ArraySlice<(leases: [LeaseID], request: Request<Renewal>)>
-        ) {
-            var start = 0
-            for (leases, request) in group {
-                switch result {
-                case .success(.renewed(let times, let revision)):
-                    complete(request, .success((times[start..<start + leases.count], revision)))
-                case .success: preconditionFailure("the output of a keep-alive is a renewal")
-                case .failure(let error):
-                    fail(request, with: error, isIdempotent: true) { [self] in add(leases, request) }
-                }
-                start += leases.count
-            }
-        }
-
-        // MARK: Repeating
-
-        /// Ends a request with an error, or repeats it if a new leader may help.
-        /// - Parameter isIdempotent: Whether it may be repeated also if its outcome is unknown.
-        private func fail<Value>(
-            _ request: Request<Value>, with error: EtcdError, isIdempotent: Bool = false, _ again: @escaping () -> Void
-        ) {
-            let givesUp = node.isWitness || request.call?.requiresLeader == true && !node.hasLeader
-            guard error == .noLeader || isIdempotent && error == .timedOut, !givesUp else {
-                return complete(request, .failure(error))
-            }
-            postpone(request, orFailWith: error, again)
-        }
-
-        private func postpone<Value>(
-            _ request: Request<Value>, orFailWith error: EtcdError, _ again: @escaping () -> Void
-        ) {
-            guard node.loop.now + Self.pause < request.deadline else { return complete(request, .failure(error)) }
-            repeats.append { [self] in
-                if request.call?.hasEnded == true { complete(request, .failure(error)) } else { again() }
-            }
-            guard repeats.count == 1 else { return }
-            node.loop.assumeIsolated().scheduleTask(in: Self.pause) { [self] in repeatNow() }
-        }
-
-        func repeatNow() { for again in exchange(&repeats, with: []) { again() } }
     }
 
-    extension EventLoop {
-        /// Runs `work` after the event loop has read its sockets.
-        ///
-        /// It does that only when no task is due. One timer would be due at once if other work came first, so this
-        /// takes two in a row.
-        fileprivate func afterPause(_ time: TimeAmount = .milliseconds(1), _ work: @escaping () -> Void) {
-            let half = TimeAmount.nanoseconds(time.nanoseconds / 2)
-            assumeIsolated().scheduleTask(in: half) { [self] in _ = assumeIsolated().scheduleTask(in: half, work) }
+    // MARK: Replies that wait for their turn
+
+    private func completeInTurn(_ request: Request<KeyValueOutput>, _ output: KeyValueOutput) {
+        applied.append((request, output), for: request.call.map { ObjectIdentifier($0.connection) })
+        if applied.count == 1 { planApplied() }
+    }
+
+    private func planApplied() {
+        node.loop.afterPause { [self] in
+            let end = node.loop.now + limits.turn
+            while let (request, output) = applied.popFirst() {
+                complete(request, .success(output))
+                if node.loop.now >= end { break }
+            }
+            if !applied.isEmpty { planApplied() }
         }
     }
+
+    private func isReady(_ read: Request<KeyValueMachine>) -> Bool { read.call?.connection.hasRoom != false }
+
+    private func isOver(_ read: Request<KeyValueMachine>) -> Bool {
+        read.call?.hasEnded == true || node.loop.now >= read.deadline
+    }
+
+    private func planConfirmedReads() {
+        guard !confirmedReads.isEmpty, !exchange(&isServingReads, with: true) else { return }
+        node.loop.afterPause(confirmedReads.canPop(where: isReady) ? .milliseconds(1) : Self.pause) { [self] in
+            // A later state is fresh enough too. Keeping the earlier one would keep old values in memory.
+            node.copyState(linearizable: false) { [self] in serveConfirmedReads($0.mapError(EtcdError.init)) }
+        }
+    }
+
+    private func serveConfirmedReads(_ state: Result<KeyValueMachine, EtcdError>) {
+        let end = node.loop.now + limits.turn
+        while let read = confirmedReads.popFirst(where: { isOver($0) || isReady($0) }) {
+            complete(read, isOver(read) ? .failure(.tooManyRequests) : state)
+            if node.loop.now >= end { break }
+        }
+        isServingReads = false
+        planConfirmedReads()
+    }
+
+    // MARK: Renewals
+
+    private func joinRenewals() {
+        var rest = exchange(&renewals, with: [])[...]
+        while !rest.isEmpty {
+            var count = 0
+            let group = rest.prefix {
+                count += $0.leases.count
+                return count <= KeyValueLimits.batchCount
+            }
+            rest = rest.dropFirst(group.count)
+            // Each part decides for itself whether it is repeated.
+            let request = Request<KeyValueOutput>(call: nil, deadline: .distantPast, bytes: 0, kind: .commands) {
+                [self] in distribute($0, to: group)
+            }
+            add(.keepAlive(group.flatMap(\.leases)), request)
+        }
+    }
+
+    private func distribute(
+        _ result: Result<KeyValueOutput, EtcdError>,
+        to group: ArraySlice<(leases: [LeaseID], request: Request<Renewal>)>
+    ) {
+        var start = 0
+        for (leases, request) in group {
+            switch result {
+            case .success(.renewed(let times, let revision)):
+                complete(request, .success((times[start..<start + leases.count], revision)))
+            case .success: preconditionFailure("the output of a keep-alive is a renewal")
+            case .failure(let error):
+                fail(request, with: error, isIdempotent: true) { [self] in add(leases, request) }
+            }
+            start += leases.count
+        }
+    }
+
+    // MARK: Repeating
+
+    /// Ends a request with an error, or repeats it if a new leader may help.
+    /// - Parameter isIdempotent: Whether it may be repeated also if its outcome is unknown.
+    private func fail<Value>(
+        _ request: Request<Value>, with error: EtcdError, isIdempotent: Bool = false, _ again: @escaping () -> Void
+    ) {
+        let givesUp = node.isWitness || request.call?.requiresLeader == true && !node.hasLeader
+        guard error == .noLeader || isIdempotent && error == .timedOut, !givesUp else {
+            return complete(request, .failure(error))
+        }
+        postpone(request, orFailWith: error, again)
+    }
+
+    private func postpone<Value>(
+        _ request: Request<Value>, orFailWith error: EtcdError, _ again: @escaping () -> Void
+    ) {
+        guard node.loop.now + Self.pause < request.deadline else { return complete(request, .failure(error)) }
+        repeats.append { [self] in
+            if request.call?.hasEnded == true { complete(request, .failure(error)) } else { again() }
+        }
+        guard repeats.count == 1 else { return }
+        node.loop.assumeIsolated().scheduleTask(in: Self.pause) { [self] in repeatNow() }
+    }
+
+    func repeatNow() { for again in exchange(&repeats, with: []) { again() } }
+}
+
+extension EventLoop {
+    /// Runs `work` after the event loop has read its sockets.
+    ///
+    /// It does that only when no task is due. One timer would be due at once if other work came first, so this
+    /// takes two in a row.
+    fileprivate func afterPause(_ time: TimeAmount = .milliseconds(1), _ work: @escaping () -> Void) {
+        let half = TimeAmount.nanoseconds(time.nanoseconds / 2)
+        assumeIsolated().scheduleTask(in: half) { [self] in _ = assumeIsolated().scheduleTask(in: half, work) }
+    }
+}
 #endif

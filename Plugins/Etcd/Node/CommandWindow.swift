@@ -1,104 +1,104 @@
 #if Etcd
-    import NIOCore
-    import RaftCore
-    import RaftKeyValue
+import NIOCore
+import RaftCore
+import RaftKeyValue
 
-    /// Limits the expensive commands that are at the node at one time, and lets connections take turns.
-    ///
-    /// Once a command is in the log, all later ones wait for it, and its output needs memory. So both are reserved
-    /// before, for the worst case, as one *weight* in bytes.
-    final class CommandWindow {
-        /// The cost of a command.
-        struct Cost {
-            let weight: Int
-            let returnsItems: Bool
+/// Limits the expensive commands that are at the node at one time, and lets connections take turns.
+///
+/// Once a command is in the log, all later ones wait for it, and its output needs memory. So both are reserved
+/// before, for the worst case, as one *weight* in bytes.
+final class CommandWindow {
+    /// The cost of a command.
+    struct Cost {
+        let weight: Int
+        let returnsItems: Bool
 
-            init(of command: KeyValueCommand, requestBytes: Int) {
-                let work = command.maximumWork
-                let items = command.maximumResultBytes
-                returnsItems = items > 0
-                // Many small items take more memory than the store counts for them. A request is copied twice.
-                let memory = (work < KeyValueLimits.visitedKeys ? items : 3 * items) + 2 * requestBytes
-                // The slowest command weighs 6 MB.
-                weight = max(60 * work, memory)
-            }
-
-            /// Whether the limit of open calls bounds such commands well enough.
-            var isSmall: Bool { weight <= 8 << 10 }
+        init(of command: KeyValueCommand, requestBytes: Int) {
+            let work = command.maximumWork
+            let items = command.maximumResultBytes
+            returnsItems = items > 0
+            // Many small items take more memory than the store counts for them. A request is copied twice.
+            let memory = (work < KeyValueLimits.visitedKeys ? items : 3 * items) + 2 * requestBytes
+            // The slowest command weighs 6 MB.
+            weight = max(60 * work, memory)
         }
 
-        private struct Command {
-            let call: Call
-            let cost: Cost
-            let deadline: NIODeadline
-            let start: (_ isAdmitted: Bool) -> Void
-        }
+        /// Whether the limit of open calls bounds such commands well enough.
+        var isSmall: Bool { weight <= 8 << 10 }
+    }
 
-        /// The weight of the commands at the node.
-        private(set) var weight = 0
+    private struct Command {
+        let call: Call
+        let cost: Cost
+        let deadline: NIODeadline
+        let start: (_ isAdmitted: Bool) -> Void
+    }
 
-        private let loop: any EventLoop
-        private let limit: Int
-        private var weights: [ObjectIdentifier: Int] = [:]
-        private var waiting = FairQueue<ObjectIdentifier, Command>()
-        private var isCheckPlanned = false
+    /// The weight of the commands at the node.
+    private(set) var weight = 0
 
-        init(on loop: any EventLoop, _ limits: Limits) {
-            self.loop = loop
-            limit = limits.commandWeight
-        }
+    private let loop: any EventLoop
+    private let limit: Int
+    private var weights: [ObjectIdentifier: Int] = [:]
+    private var waiting = FairQueue<ObjectIdentifier, Command>()
+    private var isCheckPlanned = false
 
-        /// Calls `start` once: with true when the command may go to the node, or with false if it never will.
-        func enter(_ cost: Cost, for call: Call, until deadline: NIODeadline, start: @escaping (Bool) -> Void) {
-            let command = Command(call: call, cost: cost, deadline: deadline, start: start)
-            let client = ObjectIdentifier(call.connection)
-            if weight < limit, !waiting.contains(client), fits(command) { return admit(command) }
-            waiting.append(command, for: client)
-            planCheck()
-        }
+    init(on loop: any EventLoop, _ limits: Limits) {
+        self.loop = loop
+        limit = limits.commandWeight
+    }
 
-        /// Gives back the weight of a command that has ended.
-        func leave(_ weight: Int, of call: Call) {
-            add(-weight, for: call)
-            admitWaiting()
-        }
+    /// Calls `start` once: with true when the command may go to the node, or with false if it never will.
+    func enter(_ cost: Cost, for call: Call, until deadline: NIODeadline, start: @escaping (Bool) -> Void) {
+        let command = Command(call: call, cost: cost, deadline: deadline, start: start)
+        let client = ObjectIdentifier(call.connection)
+        if weight < limit, !waiting.contains(client), fits(command) { return admit(command) }
+        waiting.append(command, for: client)
+        planCheck()
+    }
 
-        /// Returns whether the command's connection has room. It leaves a quarter of the window to the others.
-        private func fits(_ command: Command) -> Bool {
-            let connection = command.call.connection
-            return weights[ObjectIdentifier(connection), default: 0] < limit - limit / 4
-                && (!command.cost.returnsItems || connection.hasRoom)
-        }
+    /// Gives back the weight of a command that has ended.
+    func leave(_ weight: Int, of call: Call) {
+        add(-weight, for: call)
+        admitWaiting()
+    }
 
-        private func isOver(_ command: Command) -> Bool { command.call.hasEnded || loop.now >= command.deadline }
+    /// Returns whether the command's connection has room. It leaves a quarter of the window to the others.
+    private func fits(_ command: Command) -> Bool {
+        let connection = command.call.connection
+        return weights[ObjectIdentifier(connection), default: 0] < limit - limit / 4
+            && (!command.cost.returnsItems || connection.hasRoom)
+    }
 
-        private func admit(_ command: Command) {
-            add(command.cost.weight, for: command.call)
-            command.start(true)
-        }
+    private func isOver(_ command: Command) -> Bool { command.call.hasEnded || loop.now >= command.deadline }
 
-        private func add(_ added: Int, for call: Call) {
-            let client = ObjectIdentifier(call.connection)
-            let sum = weights[client, default: 0] + added
-            weights[client] = sum == 0 ? nil : sum
-            weight += added
-        }
+    private func admit(_ command: Command) {
+        add(command.cost.weight, for: command.call)
+        command.start(true)
+    }
 
-        private func admitWaiting() {
-            while weight < limit, let command = waiting.popFirst(where: fits) {
-                if isOver(command) { command.start(false) } else { admit(command) }
-            }
-        }
+    private func add(_ added: Int, for call: Call) {
+        let client = ObjectIdentifier(call.connection)
+        let sum = weights[client, default: 0] + added
+        weights[client] = sum == 0 ? nil : sum
+        weight += added
+    }
 
-        /// Drops the commands of calls that have ended, and notices room for replies.
-        private func planCheck() {
-            guard !waiting.isEmpty, !exchange(&isCheckPlanned, with: true) else { return }
-            loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) { [self] in
-                while let command = waiting.popFirst(where: isOver) { command.start(false) }
-                admitWaiting()
-                isCheckPlanned = false
-                planCheck()
-            }
+    private func admitWaiting() {
+        while weight < limit, let command = waiting.popFirst(where: fits) {
+            if isOver(command) { command.start(false) } else { admit(command) }
         }
     }
+
+    /// Drops the commands of calls that have ended, and notices room for replies.
+    private func planCheck() {
+        guard !waiting.isEmpty, !exchange(&isCheckPlanned, with: true) else { return }
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(20)) { [self] in
+            while let command = waiting.popFirst(where: isOver) { command.start(false) }
+            admitWaiting()
+            isCheckPlanned = false
+            planCheck()
+        }
+    }
+}
 #endif

@@ -1,125 +1,125 @@
 #if Etcd
-    import NIOCore
-    import RaftCore
-    import RaftKeyValue
-    import RaftMembership
+import NIOCore
+import RaftCore
+import RaftKeyValue
+import RaftMembership
 
-    /// The node, as code on an event loop uses it.
-    ///
-    /// Its tasks run on the event loop. So a request changes its thread twice, to the node and back, and never waits
-    /// for a thread of Swift's pool.
-    final class LoopNode {
-        typealias Node = any RaftNode<KeyValueMachine>
+/// The node, as code on an event loop uses it.
+///
+/// Its tasks run on the event loop. So a request changes its thread twice, to the node and back, and never waits
+/// for a thread of Swift's pool.
+final class LoopNode {
+    typealias Node = any RaftNode<KeyValueMachine>
 
-        private final class Executor: TaskExecutor {
-            let loop: any EventLoop
-
-            init(_ loop: any EventLoop) { self.loop = loop }
-
-            func enqueue(_ job: consuming ExecutorJob) {
-                let job = UnownedJob(job)
-                loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
-            }
-        }
-
-        let raft: Node
+    private final class Executor: TaskExecutor {
         let loop: any EventLoop
-        /// The header of replies, without a revision.
-        private(set) var header = PBHeader()
-        /// Whether the node has told its status once. Until then, ``run(_:then:)`` holds its results back.
-        private(set) var isKnown = false
-        private(set) var isWitness = false
 
-        private let executor: Executor
-        private var withoutLeaderSince: NIODeadline?
-        private var heldBack: [() -> Void] = []
-        private var awaitingStatus: [(RaftStatus) -> Void] = []
-        private var isAskingForStatus = false
-        private var following: Task<Void, Never>?
+        init(_ loop: any EventLoop) { self.loop = loop }
 
-        init(_ raft: Node, on loop: any EventLoop) {
-            self.raft = raft
-            self.loop = loop
-            executor = Executor(loop)
+        func enqueue(_ job: consuming ExecutorJob) {
+            let job = UnownedJob(job)
+            loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
         }
+    }
 
-        var hasLeader: Bool { withoutLeaderSince == nil }
+    let raft: Node
+    let loop: any EventLoop
+    /// The header of replies, without a revision.
+    private(set) var header = PBHeader()
+    /// Whether the node has told its status once. Until then, ``run(_:then:)`` holds its results back.
+    private(set) var isKnown = false
+    private(set) var isWitness = false
 
-        /// Returns whether the node has been without a leader for longer than a usual election takes.
-        func hasLostLeader(at now: NIODeadline) -> Bool { now - (withoutLeaderSince ?? now) >= .seconds(3) }
+    private let executor: Executor
+    private var withoutLeaderSince: NIODeadline?
+    private var heldBack: [() -> Void] = []
+    private var awaitingStatus: [(RaftStatus) -> Void] = []
+    private var isAskingForStatus = false
+    private var following: Task<Void, Never>?
 
-        /// Runs `work` in a task on the event loop, and passes its result on.
-        func run<Value: Sendable>(
-            _ work: @escaping @Sendable (Node) async throws -> Value, then: @escaping (Result<Value, any Error>) -> Void
-        ) {
-            let finish = NIOLoopBound(
-                { [self] (result: Result<Value, any Error>) in
-                    if isKnown { then(result) } else { heldBack.append { then(result) } }
-                }, eventLoop: loop)
-            start { [raft] in
-                let result: Result<Value, any Error>
-                do { result = .success(try await work(raft)) } catch { result = .failure(error) }
-                finish.value(result)
-            }
+    init(_ raft: Node, on loop: any EventLoop) {
+        self.raft = raft
+        self.loop = loop
+        executor = Executor(loop)
+    }
+
+    var hasLeader: Bool { withoutLeaderSince == nil }
+
+    /// Returns whether the node has been without a leader for longer than a usual election takes.
+    func hasLostLeader(at now: NIODeadline) -> Bool { now - (withoutLeaderSince ?? now) >= .seconds(3) }
+
+    /// Runs `work` in a task on the event loop, and passes its result on.
+    func run<Value: Sendable>(
+        _ work: @escaping @Sendable (Node) async throws -> Value, then: @escaping (Result<Value, any Error>) -> Void
+    ) {
+        let finish = NIOLoopBound(
+            { [self] (result: Result<Value, any Error>) in
+                if isKnown { then(result) } else { heldBack.append { then(result) } }
+            }, eventLoop: loop)
+        start { [raft] in
+            let result: Result<Value, any Error>
+            do { result = .success(try await work(raft)) } catch { result = .failure(error) }
+            finish.value(result)
         }
+    }
 
-        /// Passes a copy of the state machine on.
-        func copyState(linearizable: Bool, then: @escaping (Result<KeyValueMachine, any Error>) -> Void) {
-            run({ try await $0.read(linearizable ? .linearizable : .stale) { $0 } }, then: then)
-        }
+    /// Passes a copy of the state machine on.
+    func copyState(linearizable: Bool, then: @escaping (Result<KeyValueMachine, any Error>) -> Void) {
+        run({ try await $0.read(linearizable ? .linearizable : .stale) { $0 } }, then: then)
+    }
 
-        /// Passes the node's status on. Calls share one request, because each takes time on the thread of heartbeats.
-        func status(then: @escaping (RaftStatus) -> Void) {
-            awaitingStatus.append(then)
+    /// Passes the node's status on. Calls share one request, because each takes time on the thread of heartbeats.
+    func status(then: @escaping (RaftStatus) -> Void) {
+        awaitingStatus.append(then)
+        askForStatus()
+    }
+
+    private func askForStatus() {
+        guard !awaitingStatus.isEmpty, !exchange(&isAskingForStatus, with: true) else { return }
+        let waiting = exchange(&awaitingStatus, with: [])
+        run {
+            await $0.status()
+        } then: { [self] result in
+            if case .success(let status) = result { for then in waiting { then(status) } }
+            isAskingForStatus = false
             askForStatus()
         }
+    }
 
-        private func askForStatus() {
-            guard !awaitingStatus.isEmpty, !exchange(&isAskingForStatus, with: true) else { return }
-            let waiting = exchange(&awaitingStatus, with: [])
-            run {
-                await $0.status()
-            } then: { [self] result in
-                if case .success(let status) = result { for then in waiting { then(status) } }
-                isAskingForStatus = false
-                askForStatus()
-            }
-        }
+    /// Starts a task on the event loop.
+    @discardableResult
+    func start(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+        Task.detached(executorPreference: executor, operation: body)
+    }
 
-        /// Starts a task on the event loop.
-        @discardableResult
-        func start(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-            Task.detached(executorPreference: executor, operation: body)
-        }
-
-        /// Keeps the header up to date until ``stop()``.
-        /// - Parameter onLeader: Called whenever the node learns of a leader.
-        func followLeadership(onLeader: @escaping () -> Void) {
-            let update = NIOLoopBound(
-                { [self] (status: RaftStatus) in
-                    take(status)
-                    if hasLeader { onLeader() }
-                }, eventLoop: loop)
-            following = start { [raft] in
-                for await _ in raft.leadership {
-                    let status = await raft.status()
-                    update.value(status)
-                }
-                // The node has stopped, perhaps before it has told anything.
+    /// Keeps the header up to date until ``stop()``.
+    /// - Parameter onLeader: Called whenever the node learns of a leader.
+    func followLeadership(onLeader: @escaping () -> Void) {
+        let update = NIOLoopBound(
+            { [self] (status: RaftStatus) in
+                take(status)
+                if hasLeader { onLeader() }
+            }, eventLoop: loop)
+        following = start { [raft] in
+            for await _ in raft.leadership {
                 let status = await raft.status()
                 update.value(status)
             }
+            // The node has stopped, perhaps before it has told anything.
+            let status = await raft.status()
+            update.value(status)
         }
-
-        func take(_ status: RaftStatus) {
-            // Clients take 0 for a missing value.
-            header.clusterID = max(1, status.cluster.map { $0.high ^ $0.low } ?? 0)
-            (header.memberID, header.raftTerm) = (status.node.rawValue, max(1, status.term.rawValue))
-            withoutLeaderSince = status.leader == nil ? withoutLeaderSince ?? loop.now : nil
-            (isKnown, isWitness) = (true, status.isWitness)
-            for finish in exchange(&heldBack, with: []) { finish() }
-        }
-
-        func stop() { following.take()?.cancel() }
     }
+
+    func take(_ status: RaftStatus) {
+        // Clients take 0 for a missing value.
+        header.clusterID = max(1, status.cluster.map { $0.high ^ $0.low } ?? 0)
+        (header.memberID, header.raftTerm) = (status.node.rawValue, max(1, status.term.rawValue))
+        withoutLeaderSince = status.leader == nil ? withoutLeaderSince ?? loop.now : nil
+        (isKnown, isWitness) = (true, status.isWitness)
+        for finish in exchange(&heldBack, with: []) { finish() }
+    }
+
+    func stop() { following.take()?.cancel() }
+}
 #endif

@@ -1,102 +1,102 @@
 #if Etcd
-    import RaftCore
-    import RaftKeyValue
+import RaftCore
+import RaftKeyValue
 
-    /// The error with which a call ends. Clients compare the texts that begin with `etcdserver: `.
-    struct EtcdError: Error, Equatable {
-        /// The status codes of gRPC.
-        enum Code: Int32 {
-            case unknown = 2, invalidArgument, deadlineExceeded, notFound
-            case permissionDenied = 7, resourceExhausted, failedPrecondition
-            case outOfRange = 11, unimplemented, internalError, unavailable
+/// The error with which a call ends. Clients compare the texts that begin with `etcdserver: `.
+struct EtcdError: Error, Equatable {
+    /// The status codes of gRPC.
+    enum Code: Int32 {
+        case unknown = 2, invalidArgument, deadlineExceeded, notFound
+        case permissionDenied = 7, resourceExhausted, failedPrecondition
+        case outOfRange = 11, unimplemented, internalError, unavailable
 
-            var httpStatus: Int {
-                switch self {
-                case .invalidArgument, .failedPrecondition, .outOfRange: 400
-                case .permissionDenied: 403
-                case .notFound: 404
-                case .resourceExhausted: 429
-                case .unknown, .internalError: 500
-                case .unimplemented: 501
-                case .unavailable: 503
-                case .deadlineExceeded: 504
-                }
-            }
-        }
-
-        let code: Code
-        let message: String
-
-        init(_ code: Code, _ message: String) {
-            self.code = code
-            self.message = message
-        }
-
-        static func etcd(_ code: Code, _ text: String) -> Self { Self(code, "etcdserver: " + text) }
-
-        static let emptyKey = etcd(.invalidArgument, "key is not provided")
-        static let valueProvided = etcd(.invalidArgument, "value is provided")
-        static let leaseProvided = etcd(.invalidArgument, "lease is provided")
-        static let keyNotFound = etcd(.invalidArgument, "key not found")
-        static let tooManyOperations = etcd(.invalidArgument, "too many operations in txn request")
-        static let tooLarge = etcd(.invalidArgument, "request is too large")
-        static let noSpace = etcd(.resourceExhausted, "mvcc: database space exceeded")
-        static let tooManyRequests = etcd(.resourceExhausted, "too many requests")
-        static let compacted = etcd(.outOfRange, "mvcc: required revision has been compacted")
-        /// The request had no effect.
-        static let noLeader = etcd(.unavailable, "no leader")
-        /// The request had no effect.
-        static let stopped = etcd(.unavailable, "server stopped")
-        /// The request may have had its effect.
-        static let timedOut = etcd(.unavailable, "request timed out")
-        static let notCaughtUp = Self(
-            .unavailable, "this member has not caught up since it joined or lost data: ask another member")
-        static let replyTooLarge = Self(.resourceExhausted, "the reply would be too large: read the keys with a limit")
-
-        /// Translates an error of the node or the state machine.
-        init(_ error: any Error) {
-            switch error {
-            case let error as EtcdError: self = error
-            case let error as KeyValueError: self = Self.translate(error)
-            case let error as RaftError: self = Self.translate(error)
-            default: self.init(.internalError, "\(error)")
-            }
-        }
-
-        private static func translate(_ error: RaftError) -> Self {
-            if let refusal = error.refusal(as: KeyValueError.self) { return translate(refusal) }
-            guard error.outcome != .unknown else { return .timedOut }
-            switch error.code {
-            case .notLeader, .notFormed, .unconfirmed, .termChanged, .timedOut: return .noLeader
-            // The gateway sets no limit of age, so there is no other cause.
-            case .tooStale: return .notCaughtUp
-            case .stopped, .removed, .halted, .failed, .amnesiac, .cancelled: return .stopped
-            case .overloaded: return .tooManyRequests
-            case .diskFull: return .noSpace
-            case .tooLarge: return .tooLarge
-            default: return Self(.unknown, error.message)
-            }
-        }
-
-        private static func translate(_ error: KeyValueError) -> Self {
-            switch error.code {
-            case .emptyKey: .emptyKey
-            case .keyTooLong, .valueTooLong: .tooLarge
-            case .valueProvided: .valueProvided
-            case .leaseProvided: .leaseProvided
-            case .keyNotFound: .keyNotFound
-            case .tooManyOperations: .tooManyOperations
-            case .tooManyKeys: Self(.invalidArgument, error.description)
-            case .duplicateKey: etcd(.invalidArgument, "duplicate key given in txn request")
-            case .resultTooLarge: .replyTooLarge
-            case .leaseNotFound: etcd(.notFound, "requested lease not found")
-            case .leaseExists: etcd(.failedPrecondition, "lease already exists")
-            case .timeToLiveTooLong: etcd(.outOfRange, "too large lease TTL")
-            case .storeFull: .noSpace
-            case .compacted: .compacted
-            case .futureRevision: etcd(.outOfRange, "mvcc: required revision is a future revision")
-            default: Self(.unknown, error.description)
+        var httpStatus: Int {
+            switch self {
+            case .invalidArgument, .failedPrecondition, .outOfRange: 400
+            case .permissionDenied: 403
+            case .notFound: 404
+            case .resourceExhausted: 429
+            case .unknown, .internalError: 500
+            case .unimplemented: 501
+            case .unavailable: 503
+            case .deadlineExceeded: 504
             }
         }
     }
+
+    let code: Code
+    let message: String
+
+    init(_ code: Code, _ message: String) {
+        self.code = code
+        self.message = message
+    }
+
+    static func etcd(_ code: Code, _ text: String) -> Self { Self(code, "etcdserver: " + text) }
+
+    static let emptyKey = etcd(.invalidArgument, "key is not provided")
+    static let valueProvided = etcd(.invalidArgument, "value is provided")
+    static let leaseProvided = etcd(.invalidArgument, "lease is provided")
+    static let keyNotFound = etcd(.invalidArgument, "key not found")
+    static let tooManyOperations = etcd(.invalidArgument, "too many operations in txn request")
+    static let tooLarge = etcd(.invalidArgument, "request is too large")
+    static let noSpace = etcd(.resourceExhausted, "mvcc: database space exceeded")
+    static let tooManyRequests = etcd(.resourceExhausted, "too many requests")
+    static let compacted = etcd(.outOfRange, "mvcc: required revision has been compacted")
+    /// The request had no effect.
+    static let noLeader = etcd(.unavailable, "no leader")
+    /// The request had no effect.
+    static let stopped = etcd(.unavailable, "server stopped")
+    /// The request may have had its effect.
+    static let timedOut = etcd(.unavailable, "request timed out")
+    static let notCaughtUp = Self(
+        .unavailable, "this member has not caught up since it joined or lost data: ask another member")
+    static let replyTooLarge = Self(.resourceExhausted, "the reply would be too large: read the keys with a limit")
+
+    /// Translates an error of the node or the state machine.
+    init(_ error: any Error) {
+        switch error {
+        case let error as EtcdError: self = error
+        case let error as KeyValueError: self = Self.translate(error)
+        case let error as RaftError: self = Self.translate(error)
+        default: self.init(.internalError, "\(error)")
+        }
+    }
+
+    private static func translate(_ error: RaftError) -> Self {
+        if let refusal = error.refusal(as: KeyValueError.self) { return translate(refusal) }
+        guard error.outcome != .unknown else { return .timedOut }
+        switch error.code {
+        case .notLeader, .notFormed, .unconfirmed, .termChanged, .timedOut: return .noLeader
+        // The gateway sets no limit of age, so there is no other cause.
+        case .tooStale: return .notCaughtUp
+        case .stopped, .removed, .halted, .failed, .amnesiac, .cancelled: return .stopped
+        case .overloaded: return .tooManyRequests
+        case .diskFull: return .noSpace
+        case .tooLarge: return .tooLarge
+        default: return Self(.unknown, error.message)
+        }
+    }
+
+    private static func translate(_ error: KeyValueError) -> Self {
+        switch error.code {
+        case .emptyKey: .emptyKey
+        case .keyTooLong, .valueTooLong: .tooLarge
+        case .valueProvided: .valueProvided
+        case .leaseProvided: .leaseProvided
+        case .keyNotFound: .keyNotFound
+        case .tooManyOperations: .tooManyOperations
+        case .tooManyKeys: Self(.invalidArgument, error.description)
+        case .duplicateKey: etcd(.invalidArgument, "duplicate key given in txn request")
+        case .resultTooLarge: .replyTooLarge
+        case .leaseNotFound: etcd(.notFound, "requested lease not found")
+        case .leaseExists: etcd(.failedPrecondition, "lease already exists")
+        case .timeToLiveTooLong: etcd(.outOfRange, "too large lease TTL")
+        case .storeFull: .noSpace
+        case .compacted: .compacted
+        case .futureRevision: etcd(.outOfRange, "mvcc: required revision is a future revision")
+        default: Self(.unknown, error.description)
+        }
+    }
+}
 #endif

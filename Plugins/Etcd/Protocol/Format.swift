@@ -1,138 +1,138 @@
 #if Etcd
-    import NIOCore
-    import RaftKeyValue
-    import SwiftProtobuf
+import NIOCore
+import RaftKeyValue
+import SwiftProtobuf
 
-    /// The form of the messages of a call.
-    enum Format {
-        /// Each message is a zero byte, its length in four bytes, and protobuf.
-        case grpc
-        /// The reply is one object.
-        case json
-        /// Each reply is a line with an object that has `result` or `error`.
-        case jsonLines
+/// The form of the messages of a call.
+enum Format {
+    /// Each message is a zero byte, its length in four bytes, and protobuf.
+    case grpc
+    /// The reply is one object.
+    case json
+    /// Each reply is a line with an object that has `result` or `error`.
+    case jsonLines
 
-        /// The deepest nesting of messages, which allows 30 transactions in each other. It bounds the decoder's stack.
-        private static var depth: Int { 64 }
+    /// The deepest nesting of messages, which allows 30 transactions in each other. It bounds the decoder's stack.
+    private static var depth: Int { 64 }
 
-        /// - Parameter limit: The size of the largest request, as protobuf.
-        func decode<Request: Message>(_ bytes: [UInt8], atMost limit: Int) throws(EtcdError) -> Request {
-            // A decoded element takes a hundred times the memory of an empty encoded one, so they are counted first.
-            if bytes.count > 4096, hasTooManyElements(bytes, isTransaction: Request.self == PBTxn.self) {
-                throw .tooManyOperations
+    /// - Parameter limit: The size of the largest request, as protobuf.
+    func decode<Request: Message>(_ bytes: [UInt8], atMost limit: Int) throws(EtcdError) -> Request {
+        // A decoded element takes a hundred times the memory of an empty encoded one, so they are counted first.
+        if bytes.count > 4096, hasTooManyElements(bytes, isTransaction: Request.self == PBTxn.self) {
+            throw .tooManyOperations
+        }
+        do {
+            guard self != .grpc else {
+                var options = BinaryDecodingOptions()
+                (options.messageDepthLimit, options.discardUnknownFields) = (Self.depth, true)
+                return try Request(serializedBytes: bytes, partial: true, options: options)
             }
-            do {
-                guard self != .grpc else {
-                    var options = BinaryDecodingOptions()
-                    (options.messageDepthLimit, options.discardUnknownFields) = (Self.depth, true)
-                    return try Request(serializedBytes: bytes, partial: true, options: options)
-                }
-                guard !bytes.allSatisfy({ $0 <= 32 }) else { return Request() }
-                var options = JSONDecodingOptions()
-                (options.messageDepthLimit, options.ignoreUnknownFields) = (Self.depth, true)
-                let request = try Request(jsonUTF8Bytes: bytes, options: options)
-                if bytes.count > limit, (try request.serializedBytes() as [UInt8]).count > limit {
-                    throw EtcdError.tooLarge
-                }
-                return request
-            } catch BinaryDecodingError.messageDepthLimit, JSONDecodingError.messageDepthLimit {
-                throw .tooManyOperations
-            } catch {
-                let name = self == .grpc ? "protobuf" : "JSON, in which keys and values are base64"
-                throw error as? EtcdError ?? EtcdError(.invalidArgument, "the request is not valid \(name): \(error)")
+            guard !bytes.allSatisfy({ $0 <= 32 }) else { return Request() }
+            var options = JSONDecodingOptions()
+            (options.messageDepthLimit, options.ignoreUnknownFields) = (Self.depth, true)
+            let request = try Request(jsonUTF8Bytes: bytes, options: options)
+            if bytes.count > limit, (try request.serializedBytes() as [UInt8]).count > limit {
+                throw EtcdError.tooLarge
             }
-        }
-
-        private func hasTooManyElements(_ bytes: [UInt8], isTransaction: Bool) -> Bool {
-            // Each operation is two messages.
-            var room = 2 * KeyValueLimits.nestedOperations + 2
-            guard self == .grpc else { return bytes.count { $0 == UInt8(ascii: "{") } > room }
-            guard isTransaction else { return false }
-            var fields = FieldScanner(rest: bytes[...])
-            fields.countOperations(room: &room, depth: Self.depth / 2)
-            return room < 0
-        }
-
-        func encode(_ reply: some Message) throws -> ByteBuffer {
-            guard self == .grpc else { return try encodeJSON(reply, as: "result") }
-            let bytes: [UInt8] = try reply.serializedBytes(partial: true)
-            var buffer = ByteBufferAllocator().buffer(capacity: 5 + bytes.count)
-            buffer.writeMultipleIntegers(0 as UInt8, UInt32(bytes.count))
-            buffer.writeBytes(bytes)
-            return buffer
-        }
-
-        /// Returns the body for an error. Nil for gRPC, which has errors in its trailers.
-        func encode(failure error: EtcdError) -> ByteBuffer? {
-            guard self != .grpc else { return nil }
-            return try? encodeJSON(
-                PBFailure.with { ($0.code, $0.message) = (error.code.rawValue, error.message) }, as: "error")
-        }
-
-        static func json(of reply: some Message) throws -> [UInt8] {
-            var options = JSONEncodingOptions()
-            options.preserveProtoFieldNames = true
-            return try reply.jsonUTF8Bytes(options: options)
-        }
-
-        private func encodeJSON(_ reply: some Message, as name: String) throws -> ByteBuffer {
-            let bytes = try Self.json(of: reply)
-            var buffer = ByteBufferAllocator().buffer(capacity: bytes.count + 16)
-            if self == .jsonLines { buffer.writeString("{\"\(name)\":") }
-            buffer.writeBytes(bytes)
-            if self == .jsonLines { buffer.writeString("}\n") }
-            return buffer
+            return request
+        } catch BinaryDecodingError.messageDepthLimit, JSONDecodingError.messageDepthLimit {
+            throw .tooManyOperations
+        } catch {
+            let name = self == .grpc ? "protobuf" : "JSON, in which keys and values are base64"
+            throw error as? EtcdError ?? EtcdError(.invalidArgument, "the request is not valid \(name): \(error)")
         }
     }
 
-    /// Visits the fields of a protobuf message without decoding them.
-    private struct FieldScanner {
-        var rest: ArraySlice<UInt8>
+    private func hasTooManyElements(_ bytes: [UInt8], isTransaction: Bool) -> Bool {
+        // Each operation is two messages.
+        var room = 2 * KeyValueLimits.nestedOperations + 2
+        guard self == .grpc else { return bytes.count { $0 == UInt8(ascii: "{") } > room }
+        guard isTransaction else { return false }
+        var fields = FieldScanner(rest: bytes[...])
+        fields.countOperations(room: &room, depth: Self.depth / 2)
+        return room < 0
+    }
 
-        /// Takes the comparisons and operations of a transaction, and the nested transactions, from `room`.
-        mutating func countOperations(room: inout Int, depth: Int) {
-            while room >= 0, let (number, body) = next(room: &room) {
+    func encode(_ reply: some Message) throws -> ByteBuffer {
+        guard self == .grpc else { return try encodeJSON(reply, as: "result") }
+        let bytes: [UInt8] = try reply.serializedBytes(partial: true)
+        var buffer = ByteBufferAllocator().buffer(capacity: 5 + bytes.count)
+        buffer.writeMultipleIntegers(0 as UInt8, UInt32(bytes.count))
+        buffer.writeBytes(bytes)
+        return buffer
+    }
+
+    /// Returns the body for an error. Nil for gRPC, which has errors in its trailers.
+    func encode(failure error: EtcdError) -> ByteBuffer? {
+        guard self != .grpc else { return nil }
+        return try? encodeJSON(
+            PBFailure.with { ($0.code, $0.message) = (error.code.rawValue, error.message) }, as: "error")
+    }
+
+    static func json(of reply: some Message) throws -> [UInt8] {
+        var options = JSONEncodingOptions()
+        options.preserveProtoFieldNames = true
+        return try reply.jsonUTF8Bytes(options: options)
+    }
+
+    private func encodeJSON(_ reply: some Message, as name: String) throws -> ByteBuffer {
+        let bytes = try Self.json(of: reply)
+        var buffer = ByteBufferAllocator().buffer(capacity: bytes.count + 16)
+        if self == .jsonLines { buffer.writeString("{\"\(name)\":") }
+        buffer.writeBytes(bytes)
+        if self == .jsonLines { buffer.writeString("}\n") }
+        return buffer
+    }
+}
+
+/// Visits the fields of a protobuf message without decoding them.
+private struct FieldScanner {
+    var rest: ArraySlice<UInt8>
+
+    /// Takes the comparisons and operations of a transaction, and the nested transactions, from `room`.
+    mutating func countOperations(room: inout Int, depth: Int) {
+        while room >= 0, let (number, body) = next(room: &room) {
+            room -= 1
+            guard number == 2 || number == 3 else { continue }
+            var operation = FieldScanner(rest: body)
+            while room >= 0, let (number, body) = operation.next(room: &room) {
                 room -= 1
-                guard number == 2 || number == 3 else { continue }
-                var operation = FieldScanner(rest: body)
-                while room >= 0, let (number, body) = operation.next(room: &room) {
-                    room -= 1
-                    guard number == 4 else { continue }
-                    guard depth > 0 else { return room = -1 }
-                    var inner = FieldScanner(rest: body)
-                    inner.countOperations(room: &room, depth: depth - 1)
-                }
+                guard number == 4 else { continue }
+                guard depth > 0 else { return room = -1 }
+                var inner = FieldScanner(rest: body)
+                inner.countOperations(room: &room, depth: depth - 1)
             }
-        }
-
-        /// Returns the next field that has a length. Nil at the end, and at a fault at which the decoder stops too.
-        private mutating func next(room: inout Int) -> (number: UInt64, body: ArraySlice<UInt8>)? {
-            while let tag = number() {
-                switch tag & 7 {
-                case 0: _ = number()
-                case 1: rest = rest.dropFirst(8)
-                case 5: rest = rest.dropFirst(4)
-                case 2:
-                    guard let count = number(), count <= rest.count else { return nil }
-                    defer { rest = rest.dropFirst(Int(count)) }
-                    return (tag >> 3, rest.prefix(Int(count)))
-                default:
-                    // The decoder would skip a group, which no client sends, and go on.
-                    room = -1
-                    return nil
-                }
-            }
-            return nil
-        }
-
-        private mutating func number() -> UInt64? {
-            var (value, shift): (UInt64, UInt64) = (0, 0)
-            while let byte = rest.popFirst() {
-                value |= UInt64(byte & 127) << shift
-                if byte < 128 { return value }
-                shift += 7
-            }
-            return nil
         }
     }
+
+    /// Returns the next field that has a length. Nil at the end, and at a fault at which the decoder stops too.
+    private mutating func next(room: inout Int) -> (number: UInt64, body: ArraySlice<UInt8>)? {
+        while let tag = number() {
+            switch tag & 7 {
+            case 0: _ = number()
+            case 1: rest = rest.dropFirst(8)
+            case 5: rest = rest.dropFirst(4)
+            case 2:
+                guard let count = number(), count <= rest.count else { return nil }
+                defer { rest = rest.dropFirst(Int(count)) }
+                return (tag >> 3, rest.prefix(Int(count)))
+            default:
+                // The decoder would skip a group, which no client sends, and go on.
+                room = -1
+                return nil
+            }
+        }
+        return nil
+    }
+
+    private mutating func number() -> UInt64? {
+        var (value, shift): (UInt64, UInt64) = (0, 0)
+        while let byte = rest.popFirst() {
+            value |= UInt64(byte & 127) << shift
+            if byte < 128 { return value }
+            shift += 7
+        }
+        return nil
+    }
+}
 #endif

@@ -1,86 +1,86 @@
 #if Etcd
-    import NIOCore
-    import RaftKeyValue
-    import SwiftProtobuf
+import NIOCore
+import RaftKeyValue
+import SwiftProtobuf
 
-    /// The size that the reply of a job of the worker may have.
-    struct ReplyRoom {
-        /// The size of the encoded list at which a reply takes no further page.
-        let bytes: Int
-        /// Whether that is less than usual, because other replies are unsent. A job that then throws
-        /// ``EtcdError/replyTooLarge`` runs again when there is room.
-        var isReduced = false
+/// The size that the reply of a job of the worker may have.
+struct ReplyRoom {
+    /// The size of the encoded list at which a reply takes no further page.
+    let bytes: Int
+    /// Whether that is less than usual, because other replies are unsent. A job that then throws
+    /// ``EtcdError/replyTooLarge`` runs again when there is room.
+    var isReduced = false
 
-        /// The size of the items of a reply that is made in one piece, which takes several times their memory.
-        var itemBytes: Int { bytes / 8 }
+    /// The size of the items of a reply that is made in one piece, which takes several times their memory.
+    var itemBytes: Int { bytes / 8 }
+}
+
+/// A reply with a long list, which is encoded page by page. It needs little more memory than its encoded bytes.
+struct ListReply {
+    private let format: Format
+    private let room: ReplyRoom
+    private var pieces: [ByteBuffer] = []
+    private var bytes = 0
+
+    /// - Parameter format: That of a call with one reply.
+    init(_ format: Format, in room: ReplyRoom) {
+        self.format = format
+        self.room = room
     }
 
-    /// A reply with a long list, which is encoded page by page. It needs little more memory than its encoded bytes.
-    struct ListReply {
-        private let format: Format
-        private let room: ReplyRoom
-        private var pieces: [ByteBuffer] = []
-        private var bytes = 0
+    var isFull: Bool { bytes >= room.bytes }
 
-        /// - Parameter format: That of a call with one reply.
-        init(_ format: Format, in room: ReplyRoom) {
-            self.format = format
-            self.room = room
+    /// Adds the elements of a reply in which only the list is set.
+    mutating func add(_ page: some Message) throws {
+        var piece: ArraySlice<UInt8>
+        if format == .grpc {
+            // Protobuf joins the lists of messages that follow each other.
+            piece = ArraySlice(try page.serializedBytes(partial: true) as [UInt8])
+        } else {
+            // `{"name":[A,B]}` becomes `,"name":[A,B` as the first page, and `,A,B` as a later one.
+            let text = try Format.json(of: page)
+            guard let bracket = text.firstIndex(of: UInt8(ascii: "[")) else { return }
+            piece = text[(pieces.isEmpty ? 0 : bracket)...].dropLast(2)
+            piece[piece.startIndex] = UInt8(ascii: ",")
         }
+        pieces.append(ByteBuffer(bytes: piece))
+        bytes += piece.count
+    }
 
-        var isFull: Bool { bytes >= room.bytes }
-
-        /// Adds the elements of a reply in which only the list is set.
-        mutating func add(_ page: some Message) throws {
-            var piece: ArraySlice<UInt8>
-            if format == .grpc {
-                // Protobuf joins the lists of messages that follow each other.
-                piece = ArraySlice(try page.serializedBytes(partial: true) as [UInt8])
-            } else {
-                // `{"name":[A,B]}` becomes `,"name":[A,B` as the first page, and `,A,B` as a later one.
-                let text = try Format.json(of: page)
-                guard let bracket = text.firstIndex(of: UInt8(ascii: "[")) else { return }
-                piece = text[(pieces.isEmpty ? 0 : bracket)...].dropLast(2)
-                piece[piece.startIndex] = UInt8(ascii: ",")
+    /// Adds the items of a range until the reply is full.
+    /// - Returns: The result without its items, and whether it lacks some that the request has asked for.
+    mutating func add(
+        _ request: RangeRequest, of machine: KeyValueMachine, as page: ([PBItem]) -> some Message
+    ) throws -> (result: RangeResult, isCut: Bool) {
+        // Each page in another order would sort all keys again, so such a range is one page.
+        let isPaged = request.sortTarget == .key
+        var request = request
+        var count: Int?
+        while true {
+            var result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : room.itemBytes)
+            try add(page(result.items.map(PBItem.init)))
+            count = count ?? result.count
+            let next = request.next(after: result)
+            guard let next, isPaged, !isFull else {
+                if next != nil, room.isReduced { throw EtcdError.replyTooLarge }
+                result.items = []
+                result.count = count ?? 0
+                return (result, next != nil)
             }
-            pieces.append(ByteBuffer(bytes: piece))
-            bytes += piece.count
-        }
-
-        /// Adds the items of a range until the reply is full.
-        /// - Returns: The result without its items, and whether it lacks some that the request has asked for.
-        mutating func add(
-            _ request: RangeRequest, of machine: KeyValueMachine, as page: ([PBItem]) -> some Message
-        ) throws -> (result: RangeResult, isCut: Bool) {
-            // Each page in another order would sort all keys again, so such a range is one page.
-            let isPaged = request.sortTarget == .key
-            var request = request
-            var count: Int?
-            while true {
-                var result = try machine.range(request, cutAt: isPaged ? KeyValueLimits.pageBytes : room.itemBytes)
-                try add(page(result.items.map(PBItem.init)))
-                count = count ?? result.count
-                let next = request.next(after: result)
-                guard let next, isPaged, !isFull else {
-                    if next != nil, room.isReduced { throw EtcdError.replyTooLarge }
-                    result.items = []
-                    result.count = count ?? 0
-                    return (result, next != nil)
-                }
-                request = next
-            }
-        }
-
-        /// Returns the bytes of the whole reply.
-        /// - Parameter rest: The reply with its header, and without the list.
-        func finish(with rest: some Message) throws -> [ByteBuffer] {
-            guard format == .grpc else {
-                let head = ByteBuffer(bytes: try Format.json(of: rest).dropLast())
-                return [head] + pieces + [ByteBuffer(string: pieces.isEmpty ? "}" : "]}")]
-            }
-            var head = try format.encode(rest)
-            head.setInteger(UInt32(head.readableBytes - 5 + bytes), at: 1)
-            return [head] + pieces
+            request = next
         }
     }
+
+    /// Returns the bytes of the whole reply.
+    /// - Parameter rest: The reply with its header, and without the list.
+    func finish(with rest: some Message) throws -> [ByteBuffer] {
+        guard format == .grpc else {
+            let head = ByteBuffer(bytes: try Format.json(of: rest).dropLast())
+            return [head] + pieces + [ByteBuffer(string: pieces.isEmpty ? "}" : "]}")]
+        }
+        var head = try format.encode(rest)
+        head.setInteger(UInt32(head.readableBytes - 5 + bytes), at: 1)
+        return [head] + pieces
+    }
+}
 #endif

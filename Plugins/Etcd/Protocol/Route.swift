@@ -1,114 +1,114 @@
 #if Etcd
-    import RaftCore
+import RaftCore
 
-    /// A call of etcd's API, or one of its pages.
-    enum Method {
-        case range, put, delete, txn, compact, watch
-        case grant, revoke, keepAlive, timeToLive, leases
-        case lock, unlock, campaign, proclaim, resign, leader, observe
-        case memberList, status, alarm, defragment, hash, snapshot, moveLeader, authStatus, authenticate
-        case version, health, localHealth, live, ready
+/// A call of etcd's API, or one of its pages.
+enum Method {
+    case range, put, delete, txn, compact, watch
+    case grant, revoke, keepAlive, timeToLive, leases
+    case lock, unlock, campaign, proclaim, resign, leader, observe
+    case memberList, status, alarm, defragment, hash, snapshot, moveLeader, authStatus, authenticate
+    case version, health, localHealth, live, ready
 
-        /// The lowest role that may make the call. Txn and Alarm need more for some requests.
-        var role: ClientRole {
-            switch self {
-            case .put, .delete, .compact, .grant, .revoke, .keepAlive, .lock, .unlock, .campaign, .proclaim, .resign:
-                .write
-            case .defragment, .hash, .snapshot, .moveLeader: .operate
-            default: .read
-            }
-        }
-
-        var takesStream: Bool { self == .watch || self == .keepAlive }
-        var givesStream: Bool { takesStream || self == .observe || self == .snapshot }
-        /// Whether the call may last for any time.
-        var isEndless: Bool { givesStream || self == .lock || self == .campaign }
-    }
-
-    /// The paths of the calls.
-    enum Route {
-        /// Each call with its path in gRPC, and in JSON below `/v3/`.
-        private static let calls: [(method: Method, grpc: String, json: String)] = [
-            (.range, "etcdserverpb.KV/Range", "kv/range"),
-            (.put, "etcdserverpb.KV/Put", "kv/put"),
-            (.delete, "etcdserverpb.KV/DeleteRange", "kv/deleterange"),
-            (.txn, "etcdserverpb.KV/Txn", "kv/txn"),
-            (.compact, "etcdserverpb.KV/Compact", "kv/compaction"),
-            (.watch, "etcdserverpb.Watch/Watch", "watch"),
-            (.grant, "etcdserverpb.Lease/LeaseGrant", "lease/grant"),
-            (.revoke, "etcdserverpb.Lease/LeaseRevoke", "lease/revoke"),
-            (.keepAlive, "etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive"),
-            (.timeToLive, "etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive"),
-            (.leases, "etcdserverpb.Lease/LeaseLeases", "lease/leases"),
-            (.lock, "v3lockpb.Lock/Lock", "lock/lock"),
-            (.unlock, "v3lockpb.Lock/Unlock", "lock/unlock"),
-            (.campaign, "v3electionpb.Election/Campaign", "election/campaign"),
-            (.proclaim, "v3electionpb.Election/Proclaim", "election/proclaim"),
-            (.resign, "v3electionpb.Election/Resign", "election/resign"),
-            (.leader, "v3electionpb.Election/Leader", "election/leader"),
-            (.observe, "v3electionpb.Election/Observe", "election/observe"),
-            (.memberList, "etcdserverpb.Cluster/MemberList", "cluster/member/list"),
-            (.status, "etcdserverpb.Maintenance/Status", "maintenance/status"),
-            (.alarm, "etcdserverpb.Maintenance/Alarm", "maintenance/alarm"),
-            (.defragment, "etcdserverpb.Maintenance/Defragment", "maintenance/defragment"),
-            (.hash, "etcdserverpb.Maintenance/HashKV", "maintenance/hashkv"),
-            (.snapshot, "etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot"),
-            (.moveLeader, "etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership"),
-            (.authStatus, "etcdserverpb.Auth/AuthStatus", "auth/status"),
-            (.authenticate, "etcdserverpb.Auth/Authenticate", "auth/authenticate"),
-        ]
-
-        /// The beginnings of the paths of calls that are left out, and what to use instead.
-        private static let advice: [(grpc: String, json: String, text: String)] = [
-            (
-                "etcdserverpb.Auth/", "auth/",
-                "this server has no users or passwords: use TLS, and certificates with roles"
-            ),
-            (
-                "etcdserverpb.Cluster/", "cluster/member/",
-                "etcd's API cannot change the members here: use raftctl member"
-            ),
-            ("etcdserverpb.Maintenance/Hash", "maintenance/hash", "this server has no hash of its files: use HashKV"),
-            (
-                "etcdserverpb.Maintenance/Downgrade", "maintenance/downgrade",
-                "etcd's API cannot downgrade this server: see its guide on upgrades"
-            ),
-            ("etcdserverpb.KV/RangeStream", "kv/rangestream", "this server has no RangeStream: use Range with a limit"),
-        ]
-
-        private static let grpc = Dictionary(uniqueKeysWithValues: calls.map { ("/" + $0.grpc, $0.method) })
-        private static let json = Dictionary(
-            uniqueKeysWithValues: calls.map { ($0.json[...], $0.method) } + [
-                ("kv/lease/revoke", .revoke), ("kv/lease/timetolive", .timeToLive), ("kv/lease/leases", .leases),
-            ])
-
-        static func method(grpc path: String) throws(EtcdError) -> Method {
-            if let method = grpc[path] { return method }
-            let text = advice.first { path.hasPrefix("/" + $0.grpc) }?.text
-            throw EtcdError(.unimplemented, text ?? "this call is not a part of etcd's v3 API as this server speaks it")
-        }
-
-        static func method(http verb: String, _ target: String) throws(EtcdError) -> Method {
-            let path = target.prefix { $0 != "?" }
-            if let prefix = ["/v3/", "/v3beta/"].first(where: { path.hasPrefix($0) }) {
-                let rest = path.dropFirst(prefix.count)
-                if let method = json[rest] {
-                    guard verb == "POST" else { throw EtcdError(.unimplemented, "this path takes only POST") }
-                    return method
-                }
-                if let text = advice.first(where: { rest.hasPrefix($0.json) })?.text {
-                    throw EtcdError(.unimplemented, text)
-                }
-            }
-            switch path {
-            case "/version": return .version
-            case "/health":
-                let parameters = target.dropFirst(path.count + 1).split(separator: "&")
-                return parameters.contains("serializable=true") ? .localHealth : .health
-            case "/livez": return .live
-            case "/readyz": return .ready
-            default: throw EtcdError(.notFound, "Not Found")
-            }
+    /// The lowest role that may make the call. Txn and Alarm need more for some requests.
+    var role: ClientRole {
+        switch self {
+        case .put, .delete, .compact, .grant, .revoke, .keepAlive, .lock, .unlock, .campaign, .proclaim, .resign:
+            .write
+        case .defragment, .hash, .snapshot, .moveLeader: .operate
+        default: .read
         }
     }
+
+    var takesStream: Bool { self == .watch || self == .keepAlive }
+    var givesStream: Bool { takesStream || self == .observe || self == .snapshot }
+    /// Whether the call may last for any time.
+    var isEndless: Bool { givesStream || self == .lock || self == .campaign }
+}
+
+/// The paths of the calls.
+enum Route {
+    /// Each call with its path in gRPC, and in JSON below `/v3/`.
+    private static let calls: [(method: Method, grpc: String, json: String)] = [
+        (.range, "etcdserverpb.KV/Range", "kv/range"),
+        (.put, "etcdserverpb.KV/Put", "kv/put"),
+        (.delete, "etcdserverpb.KV/DeleteRange", "kv/deleterange"),
+        (.txn, "etcdserverpb.KV/Txn", "kv/txn"),
+        (.compact, "etcdserverpb.KV/Compact", "kv/compaction"),
+        (.watch, "etcdserverpb.Watch/Watch", "watch"),
+        (.grant, "etcdserverpb.Lease/LeaseGrant", "lease/grant"),
+        (.revoke, "etcdserverpb.Lease/LeaseRevoke", "lease/revoke"),
+        (.keepAlive, "etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive"),
+        (.timeToLive, "etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive"),
+        (.leases, "etcdserverpb.Lease/LeaseLeases", "lease/leases"),
+        (.lock, "v3lockpb.Lock/Lock", "lock/lock"),
+        (.unlock, "v3lockpb.Lock/Unlock", "lock/unlock"),
+        (.campaign, "v3electionpb.Election/Campaign", "election/campaign"),
+        (.proclaim, "v3electionpb.Election/Proclaim", "election/proclaim"),
+        (.resign, "v3electionpb.Election/Resign", "election/resign"),
+        (.leader, "v3electionpb.Election/Leader", "election/leader"),
+        (.observe, "v3electionpb.Election/Observe", "election/observe"),
+        (.memberList, "etcdserverpb.Cluster/MemberList", "cluster/member/list"),
+        (.status, "etcdserverpb.Maintenance/Status", "maintenance/status"),
+        (.alarm, "etcdserverpb.Maintenance/Alarm", "maintenance/alarm"),
+        (.defragment, "etcdserverpb.Maintenance/Defragment", "maintenance/defragment"),
+        (.hash, "etcdserverpb.Maintenance/HashKV", "maintenance/hashkv"),
+        (.snapshot, "etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot"),
+        (.moveLeader, "etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership"),
+        (.authStatus, "etcdserverpb.Auth/AuthStatus", "auth/status"),
+        (.authenticate, "etcdserverpb.Auth/Authenticate", "auth/authenticate"),
+    ]
+
+    /// The beginnings of the paths of calls that are left out, and what to use instead.
+    private static let advice: [(grpc: String, json: String, text: String)] = [
+        (
+            "etcdserverpb.Auth/", "auth/",
+            "this server has no users or passwords: use TLS, and certificates with roles"
+        ),
+        (
+            "etcdserverpb.Cluster/", "cluster/member/",
+            "etcd's API cannot change the members here: use raftctl member"
+        ),
+        ("etcdserverpb.Maintenance/Hash", "maintenance/hash", "this server has no hash of its files: use HashKV"),
+        (
+            "etcdserverpb.Maintenance/Downgrade", "maintenance/downgrade",
+            "etcd's API cannot downgrade this server: see its guide on upgrades"
+        ),
+        ("etcdserverpb.KV/RangeStream", "kv/rangestream", "this server has no RangeStream: use Range with a limit"),
+    ]
+
+    private static let grpc = Dictionary(uniqueKeysWithValues: calls.map { ("/" + $0.grpc, $0.method) })
+    private static let json = Dictionary(
+        uniqueKeysWithValues: calls.map { ($0.json[...], $0.method) } + [
+            ("kv/lease/revoke", .revoke), ("kv/lease/timetolive", .timeToLive), ("kv/lease/leases", .leases),
+        ])
+
+    static func method(grpc path: String) throws(EtcdError) -> Method {
+        if let method = grpc[path] { return method }
+        let text = advice.first { path.hasPrefix("/" + $0.grpc) }?.text
+        throw EtcdError(.unimplemented, text ?? "this call is not a part of etcd's v3 API as this server speaks it")
+    }
+
+    static func method(http verb: String, _ target: String) throws(EtcdError) -> Method {
+        let path = target.prefix { $0 != "?" }
+        if let prefix = ["/v3/", "/v3beta/"].first(where: { path.hasPrefix($0) }) {
+            let rest = path.dropFirst(prefix.count)
+            if let method = json[rest] {
+                guard verb == "POST" else { throw EtcdError(.unimplemented, "this path takes only POST") }
+                return method
+            }
+            if let text = advice.first(where: { rest.hasPrefix($0.json) })?.text {
+                throw EtcdError(.unimplemented, text)
+            }
+        }
+        switch path {
+        case "/version": return .version
+        case "/health":
+            let parameters = target.dropFirst(path.count + 1).split(separator: "&")
+            return parameters.contains("serializable=true") ? .localHealth : .health
+        case "/livez": return .live
+        case "/readyz": return .ready
+        default: throw EtcdError(.notFound, "Not Found")
+        }
+    }
+}
 #endif

@@ -1,159 +1,159 @@
 #if Etcd
-    import RaftCore
-    import RaftKeyValue
-    import RaftMembership
-    import SwiftProtobuf
+import RaftCore
+import RaftKeyValue
+import RaftMembership
+import SwiftProtobuf
 
-    extension EtcdServer {
-        /// Passes the node's status to `body`, with its own state. That is nil for a witness, and for a node that has
-        /// halted. A node that has not caught up knows neither members nor alarms, and tells only its status.
-        private func inspect(for call: Call, _ body: @escaping (RaftStatus, KeyValueMachine?) -> Void) {
-            batches.copyState(linearizable: false, for: call) { [self] machine in
-                if case .failure(.tooManyRequests) = machine { return call.fail(EtcdError.tooManyRequests) }
-                if case .failure(.notCaughtUp) = machine, call.method != .status {
-                    return call.fail(EtcdError.notCaughtUp)
-                }
-                node.status { body($0, try? machine.get()) }
+extension EtcdServer {
+    /// Passes the node's status to `body`, with its own state. That is nil for a witness, and for a node that has
+    /// halted. A node that has not caught up knows neither members nor alarms, and tells only its status.
+    private func inspect(for call: Call, _ body: @escaping (RaftStatus, KeyValueMachine?) -> Void) {
+        batches.copyState(linearizable: false, for: call) { [self] machine in
+            if case .failure(.tooManyRequests) = machine { return call.fail(EtcdError.tooManyRequests) }
+            if case .failure(.notCaughtUp) = machine, call.method != .status {
+                return call.fail(EtcdError.notCaughtUp)
+            }
+            node.status { body($0, try? machine.get()) }
+        }
+    }
+
+    func listMembers(_ request: PBMemberList, for call: Call) {
+        guard !request.linearizable else {
+            return batches.read(linearizable: true, for: call) { [self] _ in
+                listMembers(PBMemberList(), for: call)
             }
         }
-
-        func listMembers(_ request: PBMemberList, for call: Call) {
-            guard !request.linearizable else {
-                return batches.read(linearizable: true, for: call) { [self] _ in
-                    listMembers(PBMemberList(), for: call)
-                }
+        inspect(for: call) { [self] status, machine in
+            var reply = PBMemberListReply()
+            reply.header = node.header.at(machine?.revision ?? 0)
+            reply.members = status.membership.members.map { record in
+                let id = record.member.id
+                var member = PBMember()
+                (member.id, member.name, member.isLearner) = (id.rawValue, "\(id)", !status.membership.isVoter(id))
+                member.peerUrls = record.addresses
+                let published = machine?.gateways.first { $0.node == id }?.addresses ?? []
+                member.clientUrls = record.isWitness ? [] : id == status.node ? options.clientURLs : published
+                return member
             }
-            inspect(for: call) { [self] status, machine in
-                var reply = PBMemberListReply()
-                reply.header = node.header.at(machine?.revision ?? 0)
-                reply.members = status.membership.members.map { record in
-                    let id = record.member.id
-                    var member = PBMember()
-                    (member.id, member.name, member.isLearner) = (id.rawValue, "\(id)", !status.membership.isVoter(id))
-                    member.peerUrls = record.addresses
-                    let published = machine?.gateways.first { $0.node == id }?.addresses ?? []
-                    member.clientUrls = record.isWitness ? [] : id == status.node ? options.clientURLs : published
-                    return member
-                }
-                call.finish(with: reply)
-            }
+            call.finish(with: reply)
         }
+    }
 
-        func reportStatus(for call: Call) {
-            inspect(for: call) { [self] status, machine in
-                var reply = PBStatusReply()
-                reply.header = node.header.at(machine?.revision ?? 0)
-                (reply.version, reply.storageVersion) = (EtcdGateway.version, EtcdGateway.version)
-                // Clients divide by the size.
-                reply.dbSize = Int64(max(1, machine?.status.bytes ?? 0))
-                (reply.dbSizeInUse, reply.dbSizeQuota) = (reply.dbSize, Int64(machine?.status.limits.sizeBytes ?? 0))
-                (reply.leader, reply.raftTerm) = (status.leader?.id.rawValue ?? 0, status.term.rawValue)
-                (reply.raftIndex, reply.raftAppliedIndex) = (status.commitIndex.rawValue, status.appliedIndex.rawValue)
-                (reply.isLearner, reply.downgradeInfo) = (!status.membership.isVoter(status.node), PBEmpty())
-                if status.leader == nil { reply.errors.append(EtcdError.noLeader.message) }
-                if status.lacksSpace(machine) { reply.errors.append("memberID:\(status.node) alarm:NOSPACE") }
-                if let reason = status.halt?.reason ?? status.failure {
-                    reply.errors.append(reason)
-                } else if machine == nil, !status.isWitness {
-                    reply.errors.append(EtcdError.notCaughtUp.message)
-                }
-                call.finish(with: reply)
+    func reportStatus(for call: Call) {
+        inspect(for: call) { [self] status, machine in
+            var reply = PBStatusReply()
+            reply.header = node.header.at(machine?.revision ?? 0)
+            (reply.version, reply.storageVersion) = (EtcdGateway.version, EtcdGateway.version)
+            // Clients divide by the size.
+            reply.dbSize = Int64(max(1, machine?.status.bytes ?? 0))
+            (reply.dbSizeInUse, reply.dbSizeQuota) = (reply.dbSize, Int64(machine?.status.limits.sizeBytes ?? 0))
+            (reply.leader, reply.raftTerm) = (status.leader?.id.rawValue ?? 0, status.term.rawValue)
+            (reply.raftIndex, reply.raftAppliedIndex) = (status.commitIndex.rawValue, status.appliedIndex.rawValue)
+            (reply.isLearner, reply.downgradeInfo) = (!status.membership.isVoter(status.node), PBEmpty())
+            if status.leader == nil { reply.errors.append(EtcdError.noLeader.message) }
+            if status.lacksSpace(machine) { reply.errors.append("memberID:\(status.node) alarm:NOSPACE") }
+            if let reason = status.halt?.reason ?? status.failure {
+                reply.errors.append(reason)
+            } else if machine == nil, !status.isWitness {
+                reply.errors.append(EtcdError.notCaughtUp.message)
             }
+            call.finish(with: reply)
         }
+    }
 
-        func listAlarms(_ request: PBAlarm, for call: Call) throws {
-            if request.action != .get { try call.require(.operate) }
-            guard request.action == .get || request.action == .deactivate else {
-                throw EtcdError(
-                    .unimplemented, "alarms begin and end by themselves here: set the store's limit with raftctl")
-            }
-            inspect(for: call) { [self] status, machine in
-                var reply = PBAlarmReply()
-                reply.header = node.header.at(machine?.revision ?? 0)
-                if request.action == .get, status.lacksSpace(machine) {
-                    reply.alarms = [PBRaisedAlarm.with { ($0.memberID, $0.alarm) = (status.node.rawValue, .nospace) }]
-                }
-                call.finish(with: reply)
-            }
+    func listAlarms(_ request: PBAlarm, for call: Call) throws {
+        if request.action != .get { try call.require(.operate) }
+        guard request.action == .get || request.action == .deactivate else {
+            throw EtcdError(
+                .unimplemented, "alarms begin and end by themselves here: set the store's limit with raftctl")
         }
-
-        func moveLeader(_ request: PBMoveLeader, for call: Call) {
-            node.run {
-                try await $0.transferLeadership(to: NodeID(request.targetID))
-            } then: { [self] result in
-                guard case .failure(let error) = result else { return replyWithHeader(to: call) }
-                switch error as? RaftError {
-                case let error? where error.code == .notLeader:
-                    call.fail(EtcdError.etcd(.failedPrecondition, "not leader"))
-                case let error? where error.code == .transferFailed:
-                    call.fail(EtcdError(.failedPrecondition, error.message))
-                default: call.fail(error)
-                }
+        inspect(for: call) { [self] status, machine in
+            var reply = PBAlarmReply()
+            reply.header = node.header.at(machine?.revision ?? 0)
+            if request.action == .get, status.lacksSpace(machine) {
+                reply.alarms = [PBRaisedAlarm.with { ($0.memberID, $0.alarm) = (status.node.rawValue, .nospace) }]
             }
+            call.finish(with: reply)
         }
+    }
 
-        /// Serves HashKV: a hash of the items at a revision, and of the events from the compacted revision up to it.
-        func hash(_ request: PBAtRevision, for call: Call) {
-            batches.read(linearizable: false, for: call) { [self] _ in
-                worker.finish(call) { [header = node.header] machine, _ in
-                    let revision = request.revision > 0 ? request.revision : machine.revision
-                    var digest = SHA256()
-                    var range: RangeRequest? = RangeRequest(.all, revision: revision)
-                    while let request = range {
-                        let page = try machine.range(request)
-                        for item in page.items { digest.add(try PBItem(item).serializedBytes()) }
-                        range = request.next(after: page)
-                    }
-                    var next = machine.compactedRevision + 1
-                    while next <= revision {
-                        let page = try machine.events(
-                            in: .all, from: next, withPrevious: false, cutAt: KeyValueLimits.pageBytes)
-                        for event in page.events where event.revision <= revision {
-                            digest.add(try PBEvent(event).serializedBytes())
-                        }
-                        next = page.next
-                    }
-                    var reply = PBHashReply()
-                    (reply.header, reply.hashRevision) = (header.at(machine.revision), revision)
-                    reply.hash = digest.finish().prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
-                    reply.compactRevision = machine.compactedRevision > 0 ? machine.compactedRevision : -1
-                    return reply
-                }
-            }
-        }
-
-        /// Serves `/version`, `/health`, `/livez` and `/readyz`.
-        func showPage(for call: Call) {
-            guard call.method != .version else {
-                return call.finish(
-                    page: #"{"etcdserver":"\#(EtcdGateway.version)","etcdcluster":"\#(EtcdGateway.version)"}"#)
-            }
-            let needsLeader = call.method == .health || call.method == .ready
-            let show = { (problem: String?) in
-                let status = problem == nil ? 200 : 503
-                if call.method == .live || call.method == .ready {
-                    call.finish(
-                        page: (problem ?? "ok") + "\n", status: status, contentType: "text/plain; charset=utf-8")
-                } else {
-                    call.finish(page: #"{"health":"\#(problem == nil)","reason":"\#(problem ?? "")"}"#, status: status)
-                }
-            }
-            // A probe wants its answer now, and not after the next election.
-            if needsLeader, !node.hasLeader { return show("RAFT NO LEADER") }
-            batches.copyState(linearizable: needsLeader, for: call) { machine in
-                // A member that catches up is alive, and a restart would only delay it.
-                if case .failure(let error) = machine, error != .notCaughtUp {
-                    show(error == .noLeader ? "RAFT NO LEADER" : "RANGE ERROR")
-                } else {
-                    show(nil)
-                }
+    func moveLeader(_ request: PBMoveLeader, for call: Call) {
+        node.run {
+            try await $0.transferLeadership(to: NodeID(request.targetID))
+        } then: { [self] result in
+            guard case .failure(let error) = result else { return replyWithHeader(to: call) }
+            switch error as? RaftError {
+            case let error? where error.code == .notLeader:
+                call.fail(EtcdError.etcd(.failedPrecondition, "not leader"))
+            case let error? where error.code == .transferFailed:
+                call.fail(EtcdError(.failedPrecondition, error.message))
+            default: call.fail(error)
             }
         }
     }
 
-    extension RaftStatus {
-        fileprivate func lacksSpace(_ machine: KeyValueMachine?) -> Bool {
-            isDiskFull || machine?.status.isOverLimit == true
+    /// Serves HashKV: a hash of the items at a revision, and of the events from the compacted revision up to it.
+    func hash(_ request: PBAtRevision, for call: Call) {
+        batches.read(linearizable: false, for: call) { [self] _ in
+            worker.finish(call) { [header = node.header] machine, _ in
+                let revision = request.revision > 0 ? request.revision : machine.revision
+                var digest = SHA256()
+                var range: RangeRequest? = RangeRequest(.all, revision: revision)
+                while let request = range {
+                    let page = try machine.range(request)
+                    for item in page.items { digest.add(try PBItem(item).serializedBytes()) }
+                    range = request.next(after: page)
+                }
+                var next = machine.compactedRevision + 1
+                while next <= revision {
+                    let page = try machine.events(
+                        in: .all, from: next, withPrevious: false, cutAt: KeyValueLimits.pageBytes)
+                    for event in page.events where event.revision <= revision {
+                        digest.add(try PBEvent(event).serializedBytes())
+                    }
+                    next = page.next
+                }
+                var reply = PBHashReply()
+                (reply.header, reply.hashRevision) = (header.at(machine.revision), revision)
+                reply.hash = digest.finish().prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+                reply.compactRevision = machine.compactedRevision > 0 ? machine.compactedRevision : -1
+                return reply
+            }
         }
     }
+
+    /// Serves `/version`, `/health`, `/livez` and `/readyz`.
+    func showPage(for call: Call) {
+        guard call.method != .version else {
+            return call.finish(
+                page: #"{"etcdserver":"\#(EtcdGateway.version)","etcdcluster":"\#(EtcdGateway.version)"}"#)
+        }
+        let needsLeader = call.method == .health || call.method == .ready
+        let show = { (problem: String?) in
+            let status = problem == nil ? 200 : 503
+            if call.method == .live || call.method == .ready {
+                call.finish(
+                    page: (problem ?? "ok") + "\n", status: status, contentType: "text/plain; charset=utf-8")
+            } else {
+                call.finish(page: #"{"health":"\#(problem == nil)","reason":"\#(problem ?? "")"}"#, status: status)
+            }
+        }
+        // A probe wants its answer now, and not after the next election.
+        if needsLeader, !node.hasLeader { return show("RAFT NO LEADER") }
+        batches.copyState(linearizable: needsLeader, for: call) { machine in
+            // A member that catches up is alive, and a restart would only delay it.
+            if case .failure(let error) = machine, error != .notCaughtUp {
+                show(error == .noLeader ? "RAFT NO LEADER" : "RANGE ERROR")
+            } else {
+                show(nil)
+            }
+        }
+    }
+}
+
+extension RaftStatus {
+    fileprivate func lacksSpace(_ machine: KeyValueMachine?) -> Bool {
+        isDiskFull || machine?.status.isOverLimit == true
+    }
+}
 #endif

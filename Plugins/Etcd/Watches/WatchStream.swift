@@ -1,187 +1,187 @@
 #if Etcd
-    import FoundationEssentials
-    import NIOCore
-    import RaftKeyValue
-    import SwiftProtobuf
+import FoundationEssentials
+import NIOCore
+import RaftKeyValue
+import SwiftProtobuf
 
-    /// A call of Watch, which carries many watches.
-    final class WatchStream: CallHandler, WatchReceiver {
-        private let call: Call
-        private let server: EtcdServer
-        private let group: WatchGroup
-        private var watchers: [Int64: Watcher] = [:]
-        private var nextID: Int64 = 0
-        /// The requests that wait for a state which was read after they came, so that it has all that the client has
-        /// seen.
-        private var requests: [(request: PBWatch, readNumber: Int, bytes: Int)] = []
-        private var requestBytes = 0
-        private var progressRequests = 0
-        private var lastProgress: NIODeadline
+/// A call of Watch, which carries many watches.
+final class WatchStream: CallHandler, WatchReceiver {
+    private let call: Call
+    private let server: EtcdServer
+    private let group: WatchGroup
+    private var watchers: [Int64: Watcher] = [:]
+    private var nextID: Int64 = 0
+    /// The requests that wait for a state which was read after they came, so that it has all that the client has
+    /// seen.
+    private var requests: [(request: PBWatch, readNumber: Int, bytes: Int)] = []
+    private var requestBytes = 0
+    private var progressRequests = 0
+    private var lastProgress: NIODeadline
 
-        init(_ call: Call, in server: EtcdServer) {
-            self.call = call
-            self.server = server
-            lastProgress = server.loop.now
-            group = WatchGroup(of: call, in: server.watches)
-            group.open(for: self)
+    init(_ call: Call, in server: EtcdServer) {
+        self.call = call
+        self.server = server
+        lastProgress = server.loop.now
+        group = WatchGroup(of: call, in: server.watches)
+        group.open(for: self)
+    }
+
+    // MARK: Requests
+
+    var takesRequests: Bool { requestBytes < 64 << 10 }
+    var heldBytes: Int { requestBytes }
+    /// Each filter takes more memory when it is decoded. No valid request is as long as this.
+    var longestRequest: Int { 3 * KeyValueLimits.keyBytes }
+
+    func receive(_ bytes: [UInt8]) throws {
+        var request: PBWatch = try call.decode(bytes)
+        if case .createRequest(let create)? = request.request, create.filters.count > 2 {
+            request.createRequest.filters = [.noput, .nodelete].filter(create.filters.contains)
         }
+        requests.append((request, server.watches.readNumber, 256 + bytes.count))
+        requestBytes += 256 + bytes.count
+        group.askForState()
+    }
 
-        // MARK: Requests
+    func resumeReplies() {
+        if call.hasRoom, group.isBehind || !requests.isEmpty || progressRequests > 0 { group.askForState() }
+    }
 
-        var takesRequests: Bool { requestBytes < 64 << 10 }
-        var heldBytes: Int { requestBytes }
-        /// Each filter takes more memory when it is decoded. No valid request is as long as this.
-        var longestRequest: Int { 3 * KeyValueLimits.keyBytes }
+    func callEnded() {
+        group.close()
+        watchers = [:]
+    }
 
-        func receive(_ bytes: [UInt8]) throws {
-            var request: PBWatch = try call.decode(bytes)
-            if case .createRequest(let create)? = request.request, create.filters.count > 2 {
-                request.createRequest.filters = [.noput, .nodelete].filter(create.filters.contains)
-            }
-            requests.append((request, server.watches.readNumber, 256 + bytes.count))
-            requestBytes += 256 + bytes.count
-            group.askForState()
-        }
-
-        func resumeReplies() {
-            if call.hasRoom, group.isBehind || !requests.isEmpty || progressRequests > 0 { group.askForState() }
-        }
-
-        func callEnded() {
-            group.close()
-            watchers = [:]
-        }
-
-        func take(_ machine: KeyValueMachine) {
-            var count = 0
-            for (request, readNumber, bytes) in requests {
-                guard readNumber < server.watches.readNumber, call.hasRoom else { break }
-                count += 1
-                requestBytes -= bytes
-                switch request.request {
-                case .createRequest(let request)?: create(request, at: machine.revision)
-                case .cancelRequest(let request)?: cancel(request.watchID, at: machine.revision)
-                case .progressRequest?: if !watchers.isEmpty { progressRequests = min(progressRequests + 1, 1000) }
-                case nil: break
-                }
-            }
-            requests.removeFirst(count)
-            if count > 0 { call.resume() }
-            if !requests.isEmpty, call.hasRoom { group.askForState() }
-            answerProgressRequests(at: machine.revision)
-        }
-
-        private func create(_ request: PBWatchCreate, at revision: Revision) {
-            let span = KeySpan(key: request.key.isEmpty ? [0] : request.key.array, rangeEnd: request.rangeEnd.array)
-            let watcher = Watcher(
-                span, from: request.startRevision == 0 ? revision + 1 : request.startRevision, in: group)
-            (watcher.omitsPuts, watcher.omitsDeletes) = (
-                request.filters.contains(.noput), request.filters.contains(.nodelete)
-            )
-            (watcher.withPrevious, watcher.wantsProgress) = (request.prevKv, request.progressNotify)
-            watcher.allowsFragments = request.fragment
-            var reply = reply(to: -1, at: revision)
-            reply.created = true
-            if let reason = admit(watcher, id: request.watchID) {
-                (reply.canceled, reply.cancelReason) = (true, reason)
-                return call.send(reply)
-            }
-            watcher.id = request.watchID
-            if watcher.id == 0 {
-                while watchers[nextID] != nil { nextID += 1 }
-                watcher.id = nextID
-                nextID += 1
-            }
-            watchers[watcher.id] = watcher
-            reply.watchID = watcher.id
-            call.send(reply)
-        }
-
-        /// Adds a watcher to the group, or returns the reason against it.
-        private func admit(_ watcher: Watcher, id: Int64) -> String? {
-            if watcher.start < 0 { return EtcdError.compacted.message }
-            if watcher.span.isEmpty { return "mvcc: watcher range is empty" }
-            if id != 0, watchers[id] != nil { return "mvcc: duplicate watch ID provided on the WatchStream" }
-            do { try group.add(watcher) } catch { return error.message }
-            return nil
-        }
-
-        private func cancel(_ id: Int64, at revision: Revision, compacted: Revision = 0) {
-            guard let watcher = watchers.removeValue(forKey: id) else { return }
-            group.remove(watcher)
-            var reply = reply(to: id, at: revision)
-            (reply.canceled, reply.compactRevision) = (true, compacted)
-            call.send(reply)
-        }
-
-        // MARK: Events
-
-        func take(_ events: [PBEvent], through revision: Revision, for watcher: Watcher, from: KeyValueMachine) {
-            watcher.hadEvents = true
-            watcher.lastEventRevision = events.last?.kv.modRevision ?? watcher.lastEventRevision
-            var reply = reply(to: watcher.id, at: revision)
-            guard watcher.allowsFragments else {
-                reply.events = events
-                return call.send(reply)
-            }
-            var size = 0
-            for event in events {
-                // The numbers and lengths of an event take less than 128 bytes, and so does the rest of a reply.
-                let added =
-                    128 + event.kv.key.count + event.kv.value.count + event.prevKv.key.count + event.prevKv.value.count
-                if size > 0, size + added + 128 > server.options.maximumRequestBytes {
-                    reply.fragment = true
-                    call.send(reply)
-                    (reply.events, reply.fragment, size) = ([], false, 0)
-                }
-                reply.events.append(event)
-                size += added
-            }
-            call.send(reply)
-        }
-
-        func lost(_ watcher: Watcher, in machine: KeyValueMachine) {
-            cancel(watcher.id, at: machine.revision, compacted: max(machine.compactedRevision, watcher.next))
-        }
-
-        // MARK: Progress
-
-        // A reply without events promises that every event up to its revision was sent before it. Clients resume after
-        // that revision, so the store's revision never goes to a watch that is behind or that starts later.
-
-        private func answerProgressRequests(at revision: Revision) {
-            guard progressRequests > 0, !group.isBehind, call.hasRoom else { return }
-            let count = exchange(&progressRequests, with: 0)
-            guard !watchers.isEmpty, watchers.values.allSatisfy({ $0.start <= revision + 1 }) else { return }
-            for _ in 0..<count { call.send(reply(to: -1, at: revision)) }
-        }
-
-        func tick(at now: NIODeadline) {
-            guard now - lastProgress >= TimeAmount(server.options.progressInterval), call.hasRoom else { return }
-            lastProgress = now
-            let revision = server.watches.revision
-            for watcher in watchers.values where watcher.wantsProgress {
-                let isQuiet = !exchange(&watcher.hadEvents, with: false)
-                if isQuiet, !watcher.isBehind, watcher.start <= revision + 1 {
-                    call.send(reply(to: watcher.id, at: revision))
-                }
+    func take(_ machine: KeyValueMachine) {
+        var count = 0
+        for (request, readNumber, bytes) in requests {
+            guard readNumber < server.watches.readNumber, call.hasRoom else { break }
+            count += 1
+            requestBytes -= bytes
+            switch request.request {
+            case .createRequest(let request)?: create(request, at: machine.revision)
+            case .cancelRequest(let request)?: cancel(request.watchID, at: machine.revision)
+            case .progressRequest?: if !watchers.isEmpty { progressRequests = min(progressRequests + 1, 1000) }
+            case nil: break
             }
         }
+        requests.removeFirst(count)
+        if count > 0 { call.resume() }
+        if !requests.isEmpty, call.hasRoom { group.askForState() }
+        answerProgressRequests(at: machine.revision)
+    }
 
-        /// Tells each watch how far it has come, so that a quiet one does not resume at a revision that is compacted.
-        func connectionWillClose() {
-            for watcher in watchers.values {
-                let revision = watcher.isBehind ? watcher.next - 1 : server.watches.revision
-                // Some releases of etcd's Go client resume at this revision, not after it, and would repeat its events.
-                guard revision >= watcher.start, revision > watcher.lastEventRevision else { continue }
+    private func create(_ request: PBWatchCreate, at revision: Revision) {
+        let span = KeySpan(key: request.key.isEmpty ? [0] : request.key.array, rangeEnd: request.rangeEnd.array)
+        let watcher = Watcher(
+            span, from: request.startRevision == 0 ? revision + 1 : request.startRevision, in: group)
+        (watcher.omitsPuts, watcher.omitsDeletes) = (
+            request.filters.contains(.noput), request.filters.contains(.nodelete)
+        )
+        (watcher.withPrevious, watcher.wantsProgress) = (request.prevKv, request.progressNotify)
+        watcher.allowsFragments = request.fragment
+        var reply = reply(to: -1, at: revision)
+        reply.created = true
+        if let reason = admit(watcher, id: request.watchID) {
+            (reply.canceled, reply.cancelReason) = (true, reason)
+            return call.send(reply)
+        }
+        watcher.id = request.watchID
+        if watcher.id == 0 {
+            while watchers[nextID] != nil { nextID += 1 }
+            watcher.id = nextID
+            nextID += 1
+        }
+        watchers[watcher.id] = watcher
+        reply.watchID = watcher.id
+        call.send(reply)
+    }
+
+    /// Adds a watcher to the group, or returns the reason against it.
+    private func admit(_ watcher: Watcher, id: Int64) -> String? {
+        if watcher.start < 0 { return EtcdError.compacted.message }
+        if watcher.span.isEmpty { return "mvcc: watcher range is empty" }
+        if id != 0, watchers[id] != nil { return "mvcc: duplicate watch ID provided on the WatchStream" }
+        do { try group.add(watcher) } catch { return error.message }
+        return nil
+    }
+
+    private func cancel(_ id: Int64, at revision: Revision, compacted: Revision = 0) {
+        guard let watcher = watchers.removeValue(forKey: id) else { return }
+        group.remove(watcher)
+        var reply = reply(to: id, at: revision)
+        (reply.canceled, reply.compactRevision) = (true, compacted)
+        call.send(reply)
+    }
+
+    // MARK: Events
+
+    func take(_ events: [PBEvent], through revision: Revision, for watcher: Watcher, from: KeyValueMachine) {
+        watcher.hadEvents = true
+        watcher.lastEventRevision = events.last?.kv.modRevision ?? watcher.lastEventRevision
+        var reply = reply(to: watcher.id, at: revision)
+        guard watcher.allowsFragments else {
+            reply.events = events
+            return call.send(reply)
+        }
+        var size = 0
+        for event in events {
+            // The numbers and lengths of an event take less than 128 bytes, and so does the rest of a reply.
+            let added =
+                128 + event.kv.key.count + event.kv.value.count + event.prevKv.key.count + event.prevKv.value.count
+            if size > 0, size + added + 128 > server.options.maximumRequestBytes {
+                reply.fragment = true
+                call.send(reply)
+                (reply.events, reply.fragment, size) = ([], false, 0)
+            }
+            reply.events.append(event)
+            size += added
+        }
+        call.send(reply)
+    }
+
+    func lost(_ watcher: Watcher, in machine: KeyValueMachine) {
+        cancel(watcher.id, at: machine.revision, compacted: max(machine.compactedRevision, watcher.next))
+    }
+
+    // MARK: Progress
+
+    // A reply without events promises that every event up to its revision was sent before it. Clients resume after
+    // that revision, so the store's revision never goes to a watch that is behind or that starts later.
+
+    private func answerProgressRequests(at revision: Revision) {
+        guard progressRequests > 0, !group.isBehind, call.hasRoom else { return }
+        let count = exchange(&progressRequests, with: 0)
+        guard !watchers.isEmpty, watchers.values.allSatisfy({ $0.start <= revision + 1 }) else { return }
+        for _ in 0..<count { call.send(reply(to: -1, at: revision)) }
+    }
+
+    func tick(at now: NIODeadline) {
+        guard now - lastProgress >= TimeAmount(server.options.progressInterval), call.hasRoom else { return }
+        lastProgress = now
+        let revision = server.watches.revision
+        for watcher in watchers.values where watcher.wantsProgress {
+            let isQuiet = !exchange(&watcher.hadEvents, with: false)
+            if isQuiet, !watcher.isBehind, watcher.start <= revision + 1 {
                 call.send(reply(to: watcher.id, at: revision))
             }
         }
+    }
 
-        private func reply(to id: Int64, at revision: Revision) -> PBWatchReply {
-            var reply = PBWatchReply()
-            (reply.header, reply.watchID) = (server.node.header.at(revision), id)
-            return reply
+    /// Tells each watch how far it has come, so that a quiet one does not resume at a revision that is compacted.
+    func connectionWillClose() {
+        for watcher in watchers.values {
+            let revision = watcher.isBehind ? watcher.next - 1 : server.watches.revision
+            // Some releases of etcd's Go client resume at this revision, not after it, and would repeat its events.
+            guard revision >= watcher.start, revision > watcher.lastEventRevision else { continue }
+            call.send(reply(to: watcher.id, at: revision))
         }
     }
+
+    private func reply(to id: Int64, at revision: Revision) -> PBWatchReply {
+        var reply = PBWatchReply()
+        (reply.header, reply.watchID) = (server.node.header.at(revision), id)
+        return reply
+    }
+}
 #endif

@@ -1,327 +1,327 @@
 #if Etcd
-    import NIOCore
-    import RaftCore
-    import SwiftProtobuf
+import NIOCore
+import RaftCore
+import SwiftProtobuf
 
-    /// The owner of a call that lasts longer than one step.
-    protocol CallHandler: AnyObject {
-        /// Whether the next request of a stream may come now. Call ``Call/resume()`` when this becomes true.
-        var takesRequests: Bool { get }
-        /// The size of the longest request of a stream in any format, if it is less than the gateway's.
-        var longestRequest: Int { get }
-        /// The memory of the requests that the handler has taken and not served yet.
-        var heldBytes: Int { get }
-        func receive(_ request: [UInt8]) throws
-        /// Tells that the stream has no more requests.
-        func requestsEnded()
-        /// Tells that ``Call/hasRoom`` may have become true.
-        func resumeReplies()
-        /// Called about once a second.
-        func tick(at now: NIODeadline)
-        /// Tells that the call is about to be ended, and that its client should repeat it on another connection.
-        func connectionWillClose()
-        /// Tells, once, that the call was finished or that its client has left.
-        func callEnded()
+/// The owner of a call that lasts longer than one step.
+protocol CallHandler: AnyObject {
+    /// Whether the next request of a stream may come now. Call ``Call/resume()`` when this becomes true.
+    var takesRequests: Bool { get }
+    /// The size of the longest request of a stream in any format, if it is less than the gateway's.
+    var longestRequest: Int { get }
+    /// The memory of the requests that the handler has taken and not served yet.
+    var heldBytes: Int { get }
+    func receive(_ request: [UInt8]) throws
+    /// Tells that the stream has no more requests.
+    func requestsEnded()
+    /// Tells that ``Call/hasRoom`` may have become true.
+    func resumeReplies()
+    /// Called about once a second.
+    func tick(at now: NIODeadline)
+    /// Tells that the call is about to be ended, and that its client should repeat it on another connection.
+    func connectionWillClose()
+    /// Tells, once, that the call was finished or that its client has left.
+    func callEnded()
+}
+
+extension CallHandler {
+    var takesRequests: Bool { true }
+    var longestRequest: Int { .max }
+    var heldBytes: Int { 0 }
+    func receive(_ request: [UInt8]) {}
+    func requestsEnded() {}
+    func resumeReplies() {}
+    func tick(at now: NIODeadline) {}
+    func connectionWillClose() {}
+}
+
+/// One exchange of HTTP: the requests of one call, and its replies. It hides the format and the version of HTTP.
+final class Call {
+    /// The part of a reply that is to be written now.
+    struct Output {
+        /// Whether the headers must come first.
+        var isFirst: Bool
+        var body: [ByteBuffer]
+        /// Whether the reply ends after the body.
+        var isLast: Bool
     }
 
-    extension CallHandler {
-        var takesRequests: Bool { true }
-        var longestRequest: Int { .max }
-        var heldBytes: Int { 0 }
-        func receive(_ request: [UInt8]) {}
-        func requestsEnded() {}
-        func resumeReplies() {}
-        func tick(at now: NIODeadline) {}
-        func connectionWillClose() {}
-    }
+    let id: Int
+    let method: Method
+    let format: Format
+    let requiresLeader: Bool
+    let connection: Connection
+    var handler: (any CallHandler)?
+    /// The time at which the call ends with an error, whatever it waits for.
+    var expiry: NIODeadline?
+    private let deadline: NIODeadline?
+    private var server: EtcdServer { connection.server }
 
-    /// One exchange of HTTP: the requests of one call, and its replies. It hides the format and the version of HTTP.
-    final class Call {
-        /// The part of a reply that is to be written now.
-        struct Output {
-            /// Whether the headers must come first.
-            var isFirst: Bool
-            var body: [ByteBuffer]
-            /// Whether the reply ends after the body.
-            var isLast: Bool
+    private var received = RequestBuffer()
+    /// The memory of `received` and of the handler's requests that the connection has counted.
+    private var countedBytes = 0
+    private var onlyRequest: [UInt8]?
+    /// The time since which the call waits for the rest of a request.
+    private var incompleteSince: NIODeadline?
+    private(set) var hasAllInput = false
+    private var hasTakenAllInput = false
+    /// The memory of the last request, once it is decoded.
+    var requestBytes = 0
+    /// The bytes of HTTP/2's window that the client has used.
+    var usedWindow = 0
+
+    private var outgoing: [ByteBuffer] = []
+    private var unsentBytes = 0
+    private var hasWrittenHeaders = false
+    private var isChanged = false
+    private var wantsResume = false
+    private(set) var hasWrittenEnd = false
+    /// Whether the call takes no more replies.
+    private(set) var hasEnded = false
+    private(set) var failure: EtcdError?
+    private(set) var httpStatus = 200
+    private(set) var contentType = "application/json"
+
+    /// Creates a call. If its path is unknown, it has failed already.
+    init(_ id: Int, _ head: RequestHead, on connection: Connection) {
+        let route = Result { () throws(EtcdError) in
+            head.isGRPC ? try Route.method(grpc: head.path) : try Route.method(http: head.verb, head.path)
         }
+        let now = connection.server.loop.now
+        self.id = id
+        self.connection = connection
+        method = (try? route.get()) ?? .version
+        format = head.isGRPC ? .grpc : method.givesStream ? .jsonLines : .json
+        requiresLeader = head.requiresLeader
+        deadline = head.timeout.map { now + $0 }
+        if !method.takesStream { incompleteSince = now }
+        if case .failure(let error) = route { fail(error) }
+    }
 
-        let id: Int
-        let method: Method
-        let format: Format
-        let requiresLeader: Bool
-        let connection: Connection
-        var handler: (any CallHandler)?
-        /// The time at which the call ends with an error, whatever it waits for.
-        var expiry: NIODeadline?
-        private let deadline: NIODeadline?
-        private var server: EtcdServer { connection.server }
+    func require(_ role: ClientRole) throws(EtcdError) {
+        guard connection.role >= role else { throw .etcd(.permissionDenied, "permission denied") }
+    }
 
-        private var received = RequestBuffer()
-        /// The memory of `received` and of the handler's requests that the connection has counted.
-        private var countedBytes = 0
-        private var onlyRequest: [UInt8]?
-        /// The time since which the call waits for the rest of a request.
-        private var incompleteSince: NIODeadline?
-        private(set) var hasAllInput = false
-        private var hasTakenAllInput = false
-        /// The memory of the last request, once it is decoded.
-        var requestBytes = 0
-        /// The bytes of HTTP/2's window that the client has used.
-        var usedWindow = 0
+    /// The time until which a request that begins now is repeated.
+    var patience: NIODeadline {
+        if let deadline, !method.isEndless { return deadline }
+        return server.loop.now + server.options.limits.patience
+    }
 
-        private var outgoing: [ByteBuffer] = []
-        private var unsentBytes = 0
-        private var hasWrittenHeaders = false
-        private var isChanged = false
-        private var wantsResume = false
-        private(set) var hasWrittenEnd = false
-        /// Whether the call takes no more replies.
-        private(set) var hasEnded = false
-        private(set) var failure: EtcdError?
-        private(set) var httpStatus = 200
-        private(set) var contentType = "application/json"
+    // MARK: Requests
 
-        /// Creates a call. If its path is unknown, it has failed already.
-        init(_ id: Int, _ head: RequestHead, on connection: Connection) {
-            let route = Result { () throws(EtcdError) in
-                head.isGRPC ? try Route.method(grpc: head.path) : try Route.method(http: head.verb, head.path)
+    /// Whether the client should send more. If not, it gets backpressure.
+    var wantsInput: Bool { handler?.takesRequests ?? true }
+
+    func receive(_ bytes: ByteBuffer?, isLast: Bool) {
+        if isLast { hasAllInput = true }
+        guard !hasEnded else { return }
+        if let bytes { received.append(bytes) }
+        takeRequests()
+    }
+
+    func decode<Request: Message>(_ bytes: [UInt8], as: Request.Type = Request.self) throws(EtcdError) -> Request {
+        requestBytes = 1024 + bytes.count
+        return try format.decode(bytes, atMost: server.options.maximumRequestBytes)
+    }
+
+    private func takeRequests() {
+        guard !hasEnded else { return }
+        do {
+            guard !hasTakenAllInput else { return try countReceived() }
+            let limit = server.options.maximumRequestBytes
+            if method.takesStream { try takeStream(atMost: limit) } else { try takeOnlyRequest(atMost: limit) }
+            // Base64 and the names of the fields make JSON longer.
+            if format != .grpc, wantsInput, received.count > 2 * limit { throw EtcdError.tooLarge }
+            received.compact()
+            try countReceived()
+        } catch {
+            fail(error)
+        }
+    }
+
+    private func takeOnlyRequest(atMost limit: Int) throws {
+        if format == .grpc {
+            if onlyRequest == nil { onlyRequest = try received.takeMessage(atMost: limit) }
+            guard onlyRequest == nil ? !hasAllInput : received.count == 0 else {
+                throw EtcdError(.invalidArgument, "this call takes exactly one request")
             }
-            let now = connection.server.loop.now
-            self.id = id
-            self.connection = connection
-            method = (try? route.get()) ?? .version
-            format = head.isGRPC ? .grpc : method.givesStream ? .jsonLines : .json
-            requiresLeader = head.requiresLeader
-            deadline = head.timeout.map { now + $0 }
-            if !method.takesStream { incompleteSince = now }
-            if case .failure(let error) = route { fail(error) }
         }
+        guard hasAllInput else { return }
+        let request = onlyRequest.take() ?? received.take(received.count)
+        (hasTakenAllInput, incompleteSince) = (true, nil)
+        // From here on the request counts where it waits.
+        try countReceived()
+        // A request that is repeated in vain ends before this, with an error that says more.
+        if !method.isEndless { expiry = patience + .seconds(1) }
+        try server.serve(self, request)
+    }
 
-        func require(_ role: ClientRole) throws(EtcdError) {
-            guard connection.role >= role else { throw .etcd(.permissionDenied, "permission denied") }
+    private func takeStream(atMost limit: Int) throws {
+        while let handler, handler.takesRequests {
+            let request =
+                format == .grpc
+                ? try received.takeMessage(atMost: min(limit, handler.longestRequest))
+                : try received.takeObject(atMost: min(2 * limit, handler.longestRequest))
+            guard let request else {
+                if received.count > 0, incompleteSince == nil { incompleteSince = server.loop.now }
+                guard hasAllInput else { return }
+                guard received.count == 0 else {
+                    throw EtcdError(.invalidArgument, "the last request is incomplete")
+                }
+                hasTakenAllInput = true
+                return handler.requestsEnded()
+            }
+            incompleteSince = nil
+            try handler.receive(request)
         }
+    }
 
-        /// The time until which a request that begins now is repeated.
-        var patience: NIODeadline {
-            if let deadline, !method.isEndless { return deadline }
-            return server.loop.now + server.options.limits.patience
+    private func countReceived() throws(EtcdError) {
+        let added = received.count + (onlyRequest?.count ?? 0) + (handler?.heldBytes ?? 0) - countedBytes
+        if added < 0 { connection.release(-added, for: kindOfInput) }
+        guard added <= 0 || connection.hold(added, for: kindOfInput) else { throw .tooManyRequests }
+        countedBytes += added
+    }
+
+    /// The kind of the requests as long as they are not decoded. A transaction may be a command.
+    private var kindOfInput: RequestBytes.Kind {
+        connection.role >= .write && (method.role == .write || method == .txn) ? .commands : .reads
+    }
+
+    /// Goes on with requests and replies at the end of this turn of the event loop.
+    func resume() {
+        guard handler != nil else { return }
+        wantsResume = true
+        markChanged()
+    }
+
+    // MARK: Replies
+
+    /// Whether a stream should make its next reply.
+    var hasRoom: Bool { unsentBytes < server.options.limits.unsentBytesOfCall && connection.hasRoom }
+
+    /// Sends a reply of a stream.
+    func send(_ reply: some Message) {
+        guard !hasEnded else { return }
+        do { send(encoded: try format.encode(reply)) } catch { fail(error) }
+    }
+
+    func send(encoded bytes: ByteBuffer) {
+        guard !hasEnded else { return }
+        addUnsent(bytes.readableBytes)
+        // Small messages of gRPC share a frame. Clients of JSON expect a chunk for each line.
+        if format == .grpc, let last = outgoing.indices.last,
+            outgoing[last].readableBytes + bytes.readableBytes < 16384
+        {
+            outgoing[last].writeImmutableBuffer(bytes)
+        } else {
+            outgoing.append(bytes)
         }
+        markChanged()
+    }
 
-        // MARK: Requests
+    /// Sends the only reply.
+    func finish(with reply: some Message) {
+        send(reply)
+        finish()
+    }
 
-        /// Whether the client should send more. If not, it gets backpressure.
-        var wantsInput: Bool { handler?.takesRequests ?? true }
+    /// Sends a page that is not a message.
+    func finish(page: String, status: Int = 200, contentType: String = "application/json") {
+        guard !hasEnded else { return }
+        (httpStatus, self.contentType) = (status, contentType)
+        send(encoded: ByteBuffer(string: page))
+        finish()
+    }
 
-        func receive(_ bytes: ByteBuffer?, isLast: Bool) {
-            if isLast { hasAllInput = true }
-            guard !hasEnded else { return }
-            if let bytes { received.append(bytes) }
+    func fail(_ error: any Error) {
+        guard !hasEnded else { return }
+        let error = EtcdError(error)
+        failure = error
+        if outgoing.isEmpty { httpStatus = error.code.httpStatus }
+        if let body = format.encode(failure: error) { send(encoded: body) }
+        finish()
+    }
+
+    func finish() {
+        guard !hasEnded else { return }
+        markChanged()
+        end()
+    }
+
+    /// Drops the call, because its reply is written or its client has left.
+    func close() {
+        hasWrittenEnd = true
+        end()
+        for bytes in exchange(&outgoing, with: []) { addUnsent(-bytes.readableBytes) }
+    }
+
+    private func end() {
+        guard !hasEnded else { return }
+        hasEnded = true
+        (received, onlyRequest) = (RequestBuffer(), nil)
+        connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
+        handler.take()?.callEnded()
+    }
+
+    func tick(at now: NIODeadline) {
+        guard !hasEnded else { return }
+        if let expiry, now >= expiry { return fail(EtcdError.timedOut) }
+        if let incompleteSince, now - incompleteSince >= server.options.limits.stall {
+            return fail(EtcdError(.deadlineExceeded, "the rest of the request did not arrive in time"))
+        }
+        if requiresLeader, method.isEndless, server.node.hasLostLeader(at: now) {
+            return fail(EtcdError.noLeader)
+        }
+        handler?.tick(at: now)
+        // Room that other calls have made is not always announced.
+        if hasRoom { handler?.resumeReplies() }
+    }
+
+    // MARK: For the connection
+
+    private func markChanged() {
+        guard !isChanged else { return }
+        isChanged = true
+        connection.writeSoon(self)
+    }
+
+    /// Returns what is to be written; nil if nothing is.
+    func takeOutput() -> Output? {
+        if exchange(&wantsResume, with: false) {
+            handler?.resumeReplies()
             takeRequests()
         }
-
-        func decode<Request: Message>(_ bytes: [UInt8], as: Request.Type = Request.self) throws(EtcdError) -> Request {
-            requestBytes = 1024 + bytes.count
-            return try format.decode(bytes, atMost: server.options.maximumRequestBytes)
-        }
-
-        private func takeRequests() {
-            guard !hasEnded else { return }
-            do {
-                guard !hasTakenAllInput else { return try countReceived() }
-                let limit = server.options.maximumRequestBytes
-                if method.takesStream { try takeStream(atMost: limit) } else { try takeOnlyRequest(atMost: limit) }
-                // Base64 and the names of the fields make JSON longer.
-                if format != .grpc, wantsInput, received.count > 2 * limit { throw EtcdError.tooLarge }
-                received.compact()
-                try countReceived()
-            } catch {
-                fail(error)
-            }
-        }
-
-        private func takeOnlyRequest(atMost limit: Int) throws {
-            if format == .grpc {
-                if onlyRequest == nil { onlyRequest = try received.takeMessage(atMost: limit) }
-                guard onlyRequest == nil ? !hasAllInput : received.count == 0 else {
-                    throw EtcdError(.invalidArgument, "this call takes exactly one request")
-                }
-            }
-            guard hasAllInput else { return }
-            let request = onlyRequest.take() ?? received.take(received.count)
-            (hasTakenAllInput, incompleteSince) = (true, nil)
-            // From here on the request counts where it waits.
-            try countReceived()
-            // A request that is repeated in vain ends before this, with an error that says more.
-            if !method.isEndless { expiry = patience + .seconds(1) }
-            try server.serve(self, request)
-        }
-
-        private func takeStream(atMost limit: Int) throws {
-            while let handler, handler.takesRequests {
-                let request =
-                    format == .grpc
-                    ? try received.takeMessage(atMost: min(limit, handler.longestRequest))
-                    : try received.takeObject(atMost: min(2 * limit, handler.longestRequest))
-                guard let request else {
-                    if received.count > 0, incompleteSince == nil { incompleteSince = server.loop.now }
-                    guard hasAllInput else { return }
-                    guard received.count == 0 else {
-                        throw EtcdError(.invalidArgument, "the last request is incomplete")
-                    }
-                    hasTakenAllInput = true
-                    return handler.requestsEnded()
-                }
-                incompleteSince = nil
-                try handler.receive(request)
-            }
-        }
-
-        private func countReceived() throws(EtcdError) {
-            let added = received.count + (onlyRequest?.count ?? 0) + (handler?.heldBytes ?? 0) - countedBytes
-            if added < 0 { connection.release(-added, for: kindOfInput) }
-            guard added <= 0 || connection.hold(added, for: kindOfInput) else { throw .tooManyRequests }
-            countedBytes += added
-        }
-
-        /// The kind of the requests as long as they are not decoded. A transaction may be a command.
-        private var kindOfInput: RequestBytes.Kind {
-            connection.role >= .write && (method.role == .write || method == .txn) ? .commands : .reads
-        }
-
-        /// Goes on with requests and replies at the end of this turn of the event loop.
-        func resume() {
-            guard handler != nil else { return }
-            wantsResume = true
-            markChanged()
-        }
-
-        // MARK: Replies
-
-        /// Whether a stream should make its next reply.
-        var hasRoom: Bool { unsentBytes < server.options.limits.unsentBytesOfCall && connection.hasRoom }
-
-        /// Sends a reply of a stream.
-        func send(_ reply: some Message) {
-            guard !hasEnded else { return }
-            do { send(encoded: try format.encode(reply)) } catch { fail(error) }
-        }
-
-        func send(encoded bytes: ByteBuffer) {
-            guard !hasEnded else { return }
-            addUnsent(bytes.readableBytes)
-            // Small messages of gRPC share a frame. Clients of JSON expect a chunk for each line.
-            if format == .grpc, let last = outgoing.indices.last,
-                outgoing[last].readableBytes + bytes.readableBytes < 16384
-            {
-                outgoing[last].writeImmutableBuffer(bytes)
-            } else {
-                outgoing.append(bytes)
-            }
-            markChanged()
-        }
-
-        /// Sends the only reply.
-        func finish(with reply: some Message) {
-            send(reply)
-            finish()
-        }
-
-        /// Sends a page that is not a message.
-        func finish(page: String, status: Int = 200, contentType: String = "application/json") {
-            guard !hasEnded else { return }
-            (httpStatus, self.contentType) = (status, contentType)
-            send(encoded: ByteBuffer(string: page))
-            finish()
-        }
-
-        func fail(_ error: any Error) {
-            guard !hasEnded else { return }
-            let error = EtcdError(error)
-            failure = error
-            if outgoing.isEmpty { httpStatus = error.code.httpStatus }
-            if let body = format.encode(failure: error) { send(encoded: body) }
-            finish()
-        }
-
-        func finish() {
-            guard !hasEnded else { return }
-            markChanged()
-            end()
-        }
-
-        /// Drops the call, because its reply is written or its client has left.
-        func close() {
-            hasWrittenEnd = true
-            end()
-            for bytes in exchange(&outgoing, with: []) { addUnsent(-bytes.readableBytes) }
-        }
-
-        private func end() {
-            guard !hasEnded else { return }
-            hasEnded = true
-            (received, onlyRequest) = (RequestBuffer(), nil)
-            connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
-            handler.take()?.callEnded()
-        }
-
-        func tick(at now: NIODeadline) {
-            guard !hasEnded else { return }
-            if let expiry, now >= expiry { return fail(EtcdError.timedOut) }
-            if let incompleteSince, now - incompleteSince >= server.options.limits.stall {
-                return fail(EtcdError(.deadlineExceeded, "the rest of the request did not arrive in time"))
-            }
-            if requiresLeader, method.isEndless, server.node.hasLostLeader(at: now) {
-                return fail(EtcdError.noLeader)
-            }
-            handler?.tick(at: now)
-            // Room that other calls have made is not always announced.
-            if hasRoom { handler?.resumeReplies() }
-        }
-
-        // MARK: For the connection
-
-        private func markChanged() {
-            guard !isChanged else { return }
-            isChanged = true
-            connection.writeSoon(self)
-        }
-
-        /// Returns what is to be written; nil if nothing is.
-        func takeOutput() -> Output? {
-            if exchange(&wantsResume, with: false) {
-                handler?.resumeReplies()
-                takeRequests()
-            }
-            isChanged = false
-            if wantsResume { markChanged() }
-            guard !hasWrittenEnd, hasEnded || !outgoing.isEmpty else { return nil }
-            hasWrittenEnd = hasEnded
-            return Output(
-                isFirst: !exchange(&hasWrittenHeaders, with: true), body: exchange(&outgoing, with: []),
-                isLast: hasEnded)
-        }
-
-        /// Returns the promise for the write of some bytes of the body, which count as unsent until it is complete.
-        func promise(forWriting bytes: Int) -> EventLoopPromise<Void>? {
-            // The number of calls bounds short replies well enough, and most calls so need no promise.
-            guard method.givesStream || bytes > 512 else {
-                addUnsent(-bytes)
-                return nil
-            }
-            let promise = server.loop.makePromise(of: Void.self)
-            promise.futureResult.assumeIsolated().whenComplete { [self] _ in
-                let hadRoom = hasRoom
-                connection.lastProgress = server.loop.now
-                addUnsent(-bytes)
-                if !hadRoom, hasRoom { resume() }
-            }
-            return promise
-        }
-
-        private func addUnsent(_ bytes: Int) {
-            unsentBytes += bytes
-            connection.addUnsent(bytes)
-        }
+        isChanged = false
+        if wantsResume { markChanged() }
+        guard !hasWrittenEnd, hasEnded || !outgoing.isEmpty else { return nil }
+        hasWrittenEnd = hasEnded
+        return Output(
+            isFirst: !exchange(&hasWrittenHeaders, with: true), body: exchange(&outgoing, with: []),
+            isLast: hasEnded)
     }
+
+    /// Returns the promise for the write of some bytes of the body, which count as unsent until it is complete.
+    func promise(forWriting bytes: Int) -> EventLoopPromise<Void>? {
+        // The number of calls bounds short replies well enough, and most calls so need no promise.
+        guard method.givesStream || bytes > 512 else {
+            addUnsent(-bytes)
+            return nil
+        }
+        let promise = server.loop.makePromise(of: Void.self)
+        promise.futureResult.assumeIsolated().whenComplete { [self] _ in
+            let hadRoom = hasRoom
+            connection.lastProgress = server.loop.now
+            addUnsent(-bytes)
+            if !hadRoom, hasRoom { resume() }
+        }
+        return promise
+    }
+
+    private func addUnsent(_ bytes: Int) {
+        unsentBytes += bytes
+        connection.addUnsent(bytes)
+    }
+}
 #endif

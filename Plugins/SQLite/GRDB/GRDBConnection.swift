@@ -1,81 +1,81 @@
 #if SQLite
-    import GRDB
-    import GRDBSQLite
-    import RaftCore
-    @_spi(SQLiteStore) import RaftSQL
+import GRDB
+import GRDBSQLite
+import RaftCore
+@_spi(SQLiteStore) import RaftSQL
 
-    /// A connection that GRDB owns.
-    ///
-    /// `@unchecked Sendable`: the database lends it to one thread at a time.
-    final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
-        let handle: OpaquePointer
-        private let queue: DatabaseQueue
-        /// The version of the schema at the last read.
-        private var schemaVersion: Int?
+/// A connection that GRDB owns.
+///
+/// `@unchecked Sendable`: the database lends it to one thread at a time.
+final class GRDBConnection: DatabaseConnection, @unchecked Sendable {
+    let handle: OpaquePointer
+    private let queue: DatabaseQueue
+    /// The version of the schema at the last read.
+    private var schemaVersion: Int?
 
-        init(_ uri: String, isReadOnly: Bool, prepare: @escaping @Sendable (Database) throws -> Void) throws {
-            // GRDB has no option for a VFS, so the URI names it.
-            guard sqlite3_compileoption_used("USE_URI") != 0 else {
-                throw StorageError(
-                    .misuse, "this SQLite was built without SQLITE_USE_URI: install that of Debian or Ubuntu")
-            }
-            var configuration = Configuration()
-            configuration.readonly = isReadOnly
-            configuration.busyMode = .timeout(1)
-            configuration.prepareDatabase { db in
-                // The first read opens the files. If GRDB's own read failed, its `errno` would be lost.
-                guard sqlite3_exec(db.sqliteConnection, "PRAGMA schema_version", nil, nil, nil) == SQLITE_OK else {
-                    throw SQLiteFailure(lastOf: db.sqliteConnection)
-                }
-                try prepare(db)
-            }
-            if !isReadOnly {
-                configuration.allowsUnsafeTransactions = true
-                // GRDB keeps this date until the transaction ends, and batches end at different commands on each node.
-                configuration.transactionClock = .custom { _ in
-                    throw CommandRefused("transactionDate would differ between nodes: put the date in the command")
-                }
-            }
-            do {
-                queue = try DatabaseQueue(path: uri, configuration: configuration)
-            } catch let error as DatabaseError {
-                throw SQLiteFailure(error, of: nil)
-            }
-            guard let handle = queue.inDatabase({ $0.sqliteConnection }) else {
-                throw StorageError(.misuse, "prepare(_:) must not close the connection")
-            }
-            self.handle = handle
+    init(_ uri: String, isReadOnly: Bool, prepare: @escaping @Sendable (Database) throws -> Void) throws {
+        // GRDB has no option for a VFS, so the URI names it.
+        guard sqlite3_compileoption_used("USE_URI") != 0 else {
+            throw StorageError(
+                .misuse, "this SQLite was built without SQLITE_USE_URI: install that of Debian or Ubuntu")
         }
-
-        /// Runs `body` in the transaction that is open, if any.
-        func use<Value>(_ body: (Database) throws -> Value) throws -> Value {
-            do { return try queue.inDatabase(body) } catch let error as DatabaseError {
-                throw SQLiteFailure(error, of: handle)
+        var configuration = Configuration()
+        configuration.readonly = isReadOnly
+        configuration.busyMode = .timeout(1)
+        configuration.prepareDatabase { db in
+            // The first read opens the files. If GRDB's own read failed, its `errno` would be lost.
+            guard sqlite3_exec(db.sqliteConnection, "PRAGMA schema_version", nil, nil, nil) == SQLITE_OK else {
+                throw SQLiteFailure(lastOf: db.sqliteConnection)
+            }
+            try prepare(db)
+        }
+        if !isReadOnly {
+            configuration.allowsUnsafeTransactions = true
+            // GRDB keeps this date until the transaction ends, and batches end at different commands on each node.
+            configuration.transactionClock = .custom { _ in
+                throw CommandRefused("transactionDate would differ between nodes: put the date in the command")
             }
         }
-
-        func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
-            try queue.read { db in
-                let version = try Int.fetchOne(db.cachedStatement(sql: "PRAGMA schema_version"))
-                if version != schemaVersion {
-                    db.clearSchemaCache()
-                    // Only a read of a table makes SQLite load a changed schema. Compiling alone uses the old one.
-                    try db.execute(sql: "SELECT 1 FROM sqlite_master WHERE 0")
-                }
-                schemaVersion = version
-                return try body(db)
-            }
+        do {
+            queue = try DatabaseQueue(path: uri, configuration: configuration)
+        } catch let error as DatabaseError {
+            throw SQLiteFailure(error, of: nil)
         }
-
-        func forgetSchema() { queue.inDatabase { $0.clearSchemaCache() } }
-
-        /// Closes the connection. If user code has kept a statement, GRDB closes it when that is released.
-        func close() { try? queue.close() }
+        guard let handle = queue.inDatabase({ $0.sqliteConnection }) else {
+            throw StorageError(.misuse, "prepare(_:) must not close the connection")
+        }
+        self.handle = handle
     }
 
-    extension SQLiteFailure {
-        fileprivate init(_ error: DatabaseError, of connection: OpaquePointer?) {
-            self.init(code: error.extendedResultCode.rawValue, message: error.message ?? "\(error)", of: connection)
+    /// Runs `body` in the transaction that is open, if any.
+    func use<Value>(_ body: (Database) throws -> Value) throws -> Value {
+        do { return try queue.inDatabase(body) } catch let error as DatabaseError {
+            throw SQLiteFailure(error, of: handle)
         }
     }
+
+    func read<Value>(_ body: (Database) throws -> Value) throws -> Value {
+        try queue.read { db in
+            let version = try Int.fetchOne(db.cachedStatement(sql: "PRAGMA schema_version"))
+            if version != schemaVersion {
+                db.clearSchemaCache()
+                // Only a read of a table makes SQLite load a changed schema. Compiling alone uses the old one.
+                try db.execute(sql: "SELECT 1 FROM sqlite_master WHERE 0")
+            }
+            schemaVersion = version
+            return try body(db)
+        }
+    }
+
+    func forgetSchema() { queue.inDatabase { $0.clearSchemaCache() } }
+
+    /// Closes the connection. If user code has kept a statement, GRDB closes it when that is released.
+    func close() { try? queue.close() }
+}
+
+extension SQLiteFailure {
+    fileprivate init(_ error: DatabaseError, of connection: OpaquePointer?) {
+        self.init(code: error.extendedResultCode.rawValue, message: error.message ?? "\(error)", of: connection)
+    }
+}
 #endif

@@ -1,297 +1,297 @@
 #if SQLite
-    import Foundation
-    public import GRDB
-    import GRDBSQLite
-    import RaftCoding
-    public import RaftCore
-    @_spi(SQLiteStore) import RaftSQL
-    import Synchronization
+import Foundation
+public import GRDB
+import GRDBSQLite
+import RaftCoding
+public import RaftCore
+@_spi(SQLiteStore) import RaftSQL
+import Synchronization
 
-    /// The stored state machine that runs a ``SQLiteMachine`` on a database file.
-    ///
-    /// ```swift
-    /// let raft = try await Raft.start(SQLiteStore(Notes(), at: "data/notes.sqlite"), as: id, …)
-    /// let id = try await raft.propose("Buy milk")
-    /// let texts = try await raft.read { db in try String.fetchAll(db, sql: "SELECT text FROM note") }
-    /// ```
-    ///
-    /// Only the node calls its methods.
-    ///
-    /// `@unchecked Sendable`: reads and `problems` use only constants. All other calls come one at a time, as
-    /// `StoredStateMachine` says.
-    public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, StateImporter, @unchecked Sendable {
-        public typealias Command = Machine.Command
-        public typealias Output = Machine.Output
-        public typealias Query = Machine.Query
-        public typealias Answer = Machine.Answer
-        public typealias Reader = Database
+/// The stored state machine that runs a ``SQLiteMachine`` on a database file.
+///
+/// ```swift
+/// let raft = try await Raft.start(SQLiteStore(Notes(), at: "data/notes.sqlite"), as: id, …)
+/// let id = try await raft.propose("Buy milk")
+/// let texts = try await raft.read { db in try String.fetchAll(db, sql: "SELECT text FROM note") }
+/// ```
+///
+/// Only the node calls its methods.
+///
+/// `@unchecked Sendable`: reads and `problems` use only constants. All other calls come one at a time, as
+/// `StoredStateMachine` says.
+public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, StateImporter, @unchecked Sendable {
+    public typealias Command = Machine.Command
+    public typealias Output = Machine.Output
+    public typealias Query = Machine.Query
+    public typealias Answer = Machine.Answer
+    public typealias Reader = Database
 
-        /// The timer of the last commit.
-        public private(set) var nextTimer: CommandTimer<Command>?
-        private let machine: Machine
-        private let database: ReplicatedDatabase<GRDBConnection>
-        /// The entry that is applied; nil before the first one, and after a rollback or an install.
-        private var entry: EntryPosition?
-        /// The version of the last migration; nil if it must be read from the database.
-        private var migratedVersion: Int?
-        /// The error of `beginNewCluster`, which the next commit throws.
-        private var failure: (any Error)?
-        /// Whether a migration has run without foreign keys since the last commit.
-        private var mayHaveViolations = false
-        private let foreignKeys: ForeignKeyWatch
-        /// The reason why `usableVersion` is not the latest one.
-        private let blockedUpgrade = Mutex<StateMachineProblem?>(nil)
+    /// The timer of the last commit.
+    public private(set) var nextTimer: CommandTimer<Command>?
+    private let machine: Machine
+    private let database: ReplicatedDatabase<GRDBConnection>
+    /// The entry that is applied; nil before the first one, and after a rollback or an install.
+    private var entry: EntryPosition?
+    /// The version of the last migration; nil if it must be read from the database.
+    private var migratedVersion: Int?
+    /// The error of `beginNewCluster`, which the next commit throws.
+    private var failure: (any Error)?
+    /// Whether a migration has run without foreign keys since the last commit.
+    private var mayHaveViolations = false
+    private let foreignKeys: ForeignKeyWatch
+    /// The reason why `usableVersion` is not the latest one.
+    private let blockedUpgrade = Mutex<StateMachineProblem?>(nil)
 
-        /// Creates a store. The node opens or creates the database when it starts.
-        /// - Parameters:
-        ///   - machine: The migrations and commands.
-        ///   - path: The database file, on a local disk. Other files have names that begin with it.
-        ///   - writeAheadLimit: The size of SQLite's write-ahead log, in bytes, at which long reads are interrupted.
-        public convenience init(_ machine: Machine, at path: String, writeAheadLimit: Int = 256 << 20) {
-            self.init(
-                machine,
-                in: ReplicatedDatabase(at: path, logLimit: writeAheadLimit) { uri, isReadOnly in
-                    try GRDBConnection(uri, isReadOnly: isReadOnly) { try Machine.prepare($0) }
-                })
+    /// Creates a store. The node opens or creates the database when it starts.
+    /// - Parameters:
+    ///   - machine: The migrations and commands.
+    ///   - path: The database file, on a local disk. Other files have names that begin with it.
+    ///   - writeAheadLimit: The size of SQLite's write-ahead log, in bytes, at which long reads are interrupted.
+    public convenience init(_ machine: Machine, at path: String, writeAheadLimit: Int = 256 << 20) {
+        self.init(
+            machine,
+            in: ReplicatedDatabase(at: path, logLimit: writeAheadLimit) { uri, isReadOnly in
+                try GRDBConnection(uri, isReadOnly: isReadOnly) { try Machine.prepare($0) }
+            })
+    }
+
+    private init(_ machine: Machine, in database: ReplicatedDatabase<GRDBConnection>) {
+        self.machine = machine
+        self.database = database
+        foreignKeys = ForeignKeyWatch(database)
+    }
+
+    public static var name: String { Machine.name }
+    public static var version: Int { Machine.version }
+    public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
+    public static var usesTime: Bool { Machine.usesTime }
+    public static func version(of command: Command) -> Int { Machine.version(of: command) }
+    public static func freesRoom(_ command: Command) -> Bool { Machine.freesRoom(command) }
+    public var metrics: [StateMachineMetric] { database.metrics }
+    public var problems: [StateMachineProblem] {
+        [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
+    }
+
+    // MARK: Commands
+
+    public func advance(to entry: EntryPosition) { self.entry = entry }
+
+    public func apply(_ command: Command) throws -> Output {
+        guard let entry else { throw StorageError(.misuse, "call advance(to:) before apply(_:)") }
+        try migrate(to: entry.version)
+        do {
+            return try database.runCommand(
+                at: entry.index, wallClock: Machine.date(of: command)?.sinceEpoch,
+                checksForeignKeys: Machine.checksForeignKeys(in: command)
+            ) { try $0.use { try apply(command, in: $0, at: entry) } }
+        } catch {
+            migratedVersion = nil
+            throw error
         }
+    }
 
-        private init(_ machine: Machine, in database: ReplicatedDatabase<GRDBConnection>) {
-            self.machine = machine
-            self.database = database
-            foreignKeys = ForeignKeyWatch(database)
+    private func apply(_ command: Command, in db: Database, at entry: EntryPosition) throws -> Output {
+        do {
+            return try machine.apply(command, in: db, at: entry)
+        } catch let error as DatabaseError where db.isErrorOfProgram(error) {
+            throw StepFailed(
+                description: "a statement of this program does not work with the schema of version "
+                    + "\(entry.version): \(error.message ?? "")")
         }
+    }
 
-        public static var name: String { Machine.name }
-        public static var version: Int { Machine.version }
-        public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
-        public static var usesTime: Bool { Machine.usesTime }
-        public static func version(of command: Command) -> Int { Machine.version(of: command) }
-        public static func freesRoom(_ command: Command) -> Bool { Machine.freesRoom(command) }
-        public var metrics: [StateMachineMetric] { database.metrics }
-        public var problems: [StateMachineProblem] {
-            [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
+    public func beginNewCluster(at wallClock: Duration) {
+        do {
+            try migrate(to: entry?.version ?? 1)
+            let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
+            try database.runCommand(at: .zero, wallClock: wallClock) {
+                try $0.use { try machine.beginNewCluster(in: $0, at: date) }
+            }
+        } catch {
+            failure = error
         }
+    }
 
-        // MARK: Commands
+    public func commit(_ changes: [StateRecord]) throws {
+        if let failure { throw failure }
+        if let entry { try migrate(to: entry.version) }
+        let timer = try readTimer()
+        try database.commit(changes)
+        nextTimer = timer
+        if mayHaveViolations { foreignKeys.suspect() }
+        mayHaveViolations = false
+    }
 
-        public func advance(to entry: EntryPosition) { self.entry = entry }
+    public func rollback() {
+        database.rollback()
+        (entry, migratedVersion, failure) = (nil, nil, nil)
+        // An install on a full disk may not have been able to read it.
+        if nextTimer == nil { loadTimer() }
+    }
 
-        public func apply(_ command: Command) throws -> Output {
-            guard let entry else { throw StorageError(.misuse, "call advance(to:) before apply(_:)") }
-            try migrate(to: entry.version)
+    private func readTimer() throws -> CommandTimer<Command>? {
+        guard Machine.usesTime, try (1...max(1, Machine.version)).contains(presentVersion()) else { return nil }
+        return try database.inspect { connection in
             do {
-                return try database.runCommand(
-                    at: entry.index, wallClock: Machine.date(of: command)?.sinceEpoch,
-                    checksForeignKeys: Machine.checksForeignKeys(in: command)
-                ) { try $0.use { try apply(command, in: $0, at: entry) } }
-            } catch {
-                migratedVersion = nil
-                throw error
+                return try connection.use(machine.nextTimer)
+            } catch let failure as SQLiteFailure where failure.isRefusal {
+                throw StepFailed(description: "nextTimer(in:) failed: \(failure)")
             }
         }
+    }
 
-        private func apply(_ command: Command, in db: Database, at entry: EntryPosition) throws -> Output {
+    /// Reads the timer of a state that this process has not written. At an error there is none: that must not keep
+    /// the node from voting, and the next commit reports it.
+    private func loadTimer() { nextTimer = try? readTimer() }
+
+    // MARK: Migrations
+
+    /// Runs the migrations that the database lacks. They wait for the next command or commit, which can throw.
+    private func migrate(to version: Int) throws {
+        while case let next = try presentVersion() + 1, next <= version {
+            let checksForeignKeys = Machine.checksForeignKeys(inMigrationTo: next)
             do {
-                return try machine.apply(command, in: db, at: entry)
-            } catch let error as DatabaseError where db.isErrorOfProgram(error) {
-                throw StepFailed(
-                    description: "a statement of this program does not work with the schema of version "
-                        + "\(entry.version): \(error.message ?? "")")
-            }
-        }
-
-        public func beginNewCluster(at wallClock: Duration) {
-            do {
-                try migrate(to: entry?.version ?? 1)
-                let date = Date(timeIntervalSince1970: wallClock / .seconds(1))
-                try database.runCommand(at: .zero, wallClock: wallClock) {
-                    try $0.use { try machine.beginNewCluster(in: $0, at: date) }
-                }
-            } catch {
-                failure = error
-            }
-        }
-
-        public func commit(_ changes: [StateRecord]) throws {
-            if let failure { throw failure }
-            if let entry { try migrate(to: entry.version) }
-            let timer = try readTimer()
-            try database.commit(changes)
-            nextTimer = timer
-            if mayHaveViolations { foreignKeys.suspect() }
-            mayHaveViolations = false
-        }
-
-        public func rollback() {
-            database.rollback()
-            (entry, migratedVersion, failure) = (nil, nil, nil)
-            // An install on a full disk may not have been able to read it.
-            if nextTimer == nil { loadTimer() }
-        }
-
-        private func readTimer() throws -> CommandTimer<Command>? {
-            guard Machine.usesTime, try (1...max(1, Machine.version)).contains(presentVersion()) else { return nil }
-            return try database.inspect { connection in
-                do {
-                    return try connection.use(machine.nextTimer)
-                } catch let failure as SQLiteFailure where failure.isRefusal {
-                    throw StepFailed(description: "nextTimer(in:) failed: \(failure)")
-                }
-            }
-        }
-
-        /// Reads the timer of a state that this process has not written. At an error there is none: that must not keep
-        /// the node from voting, and the next commit reports it.
-        private func loadTimer() { nextTimer = try? readTimer() }
-
-        // MARK: Migrations
-
-        /// Runs the migrations that the database lacks. They wait for the next command or commit, which can throw.
-        private func migrate(to version: Int) throws {
-            while case let next = try presentVersion() + 1, next <= version {
-                let checksForeignKeys = Machine.checksForeignKeys(inMigrationTo: next)
-                do {
-                    try database.runSetup(step: next, checksForeignKeys: checksForeignKeys) { connection in
-                        try connection.use { db in
-                            try Machine.migrate(db, to: next)
-                            try db.setMigratedVersion(next)
-                        }
+                try database.runSetup(step: next, checksForeignKeys: checksForeignKeys) { connection in
+                    try connection.use { db in
+                        try Machine.migrate(db, to: next)
+                        try db.setMigratedVersion(next)
                     }
-                } catch let error where !(error is StorageError) {
-                    throw StepFailed(description: "the migration to version \(next) failed: \(error)")
                 }
-                migratedVersion = next
-                if !checksForeignKeys { mayHaveViolations = true }
+            } catch let error where !(error is StorageError) {
+                throw StepFailed(description: "the migration to version \(next) failed: \(error)")
             }
-        }
-
-        /// Tries the migrations that the database lacks, and returns the version of the last one that works.
-        ///
-        /// They run as they will later, but in a temporary database that has the schema and no rows.
-        public func usableVersion() -> Int {
-            var usable = 1
-            do {
-                let present = try presentVersion()
-                usable = max(1, present)
-                guard usable < Machine.version else { return Machine.version }
-                let copy = makeTemporary()
-                defer { copy.close() }
-                _ = try copy.open()
-                try copy.createSchema(of: self)
-                for version in present + 1...Machine.version {
-                    copy.advance(to: EntryPosition(index: .zero, version: version))
-                    try copy.commit([])
-                    usable = version
-                }
-            } catch {
-                let problem = StateMachineProblem(
-                    "the cluster cannot use version \(usable + 1), because its trial on an empty copy of the schema "
-                        + "ended with an error: \(error)",
-                    advice: error is StorageError
-                        ? "remove the cause, and restart the node"
-                        : "install a release in which the migration works, also on empty tables, or the former release")
-                blockedUpgrade.withLock { $0 = problem }
-            }
-            return usable
-        }
-
-        private func createSchema(of original: SQLiteStore) throws {
-            let version = try original.presentVersion()
-            guard version > 0 else { return }
-            let statements = try original.database.inspect { try $0.use { try $0.statementsOfSchema() } }
-            try database.runSetup(step: 0) { connection in
-                try connection.use { db in
-                    for statement in statements { try db.execute(sql: statement) }
-                    try db.setMigratedVersion(version)
-                }
-            }
-            migratedVersion = version
-        }
-
-        private func presentVersion() throws -> Int {
-            if let migratedVersion { return migratedVersion }
-            let version = try database.inspect { try $0.use { try $0.migratedVersion() } }
-            migratedVersion = version
-            return version
-        }
-
-        // MARK: Reads
-
-        public func withReader<Value>(_ body: (Database) throws -> Value) throws -> Value { try database.read(body) }
-        public func answer(_ query: Query) throws -> Answer { try withReader { try machine.answer(query, in: $0) } }
-
-        // MARK: Files
-
-        public func open() throws -> [StateRecord] {
-            let records = try database.open()
-            (entry, migratedVersion) = (nil, nil)
-            loadTimer()
-            foreignKeys.suspect()
-            return records
-        }
-
-        public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
-            (entry, migratedVersion) = (nil, nil)
-            try database.install(source, records: records)
-            loadTimer()
-            foreignKeys.suspect()
-        }
-
-        /// Returns whether a file is an SQLite database.
-        public func canImport(_ path: String) -> Bool { ReplicatedDatabase<GRDBConnection>.canImport(path) }
-
-        /// Returns a copy of an SQLite database, if it has everything that the migrations create.
-        ///
-        /// An export says which migrations it has. Any other file must have all of them.
-        public func importedState(from path: String) throws -> any SnapshotView {
-            var version = Machine.version
-            return try database.importedState(from: path) { source, trial in
-                let (recorded, parts) = try source.use { (try $0.migratedVersion(), Set(try $0.partsOfSchema())) }
-                guard recorded <= version else {
-                    return ["it has version \(recorded), which this program does not know"]
-                }
-                if recorded > 0 { version = recorded }
-                try SQLiteStore(machine, in: trial).migrate(to: version)
-                return try trial.inspect { try $0.use { try $0.partsOfSchema() } }.filter { !parts.contains($0) }
-                    .map { "\($0) is missing, which the migrations create" }
-            } finish: {
-                try $0.execute(Database.statements(toRecord: version))
-            }
-        }
-
-        public func sync() throws { try database.sync() }
-        public func measureDisk() -> DiskSpace? { database.measureDisk() }
-        public func releaseSpace() { database.releaseSpace() }
-        public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
-        public func makeTemporary() -> SQLiteStore { SQLiteStore(machine, in: database.makeTemporary()) }
-        public func close() { database.close() }
-
-        // MARK: Outputs
-
-        public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws {
-            guard Output.self != Void.self else { return }
-            guard let output = output as? any Codable else { throw CommandRefused("a \(Output.self) is not Codable") }
-            try BinaryCoder.append(output, to: &bytes)
-        }
-
-        public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output {
-            if let nothing = () as? Output, Output.self == Void.self { return nothing }
-            guard let type = Output.self as? any Codable.Type,
-                let output = try BinaryCoder.decode(type, from: bytes) as? Output
-            else { throw CommandRefused("a \(Output.self) is not Codable") }
-            return output
+            migratedVersion = next
+            if !checksForeignKeys { mayHaveViolations = true }
         }
     }
 
-    /// The error for user code that cannot work. It halts the state machine, and is never a refusal.
-    private struct StepFailed: Error, CustomStringConvertible {
-        let description: String
+    /// Tries the migrations that the database lacks, and returns the version of the last one that works.
+    ///
+    /// They run as they will later, but in a temporary database that has the schema and no rows.
+    public func usableVersion() -> Int {
+        var usable = 1
+        do {
+            let present = try presentVersion()
+            usable = max(1, present)
+            guard usable < Machine.version else { return Machine.version }
+            let copy = makeTemporary()
+            defer { copy.close() }
+            _ = try copy.open()
+            try copy.createSchema(of: self)
+            for version in present + 1...Machine.version {
+                copy.advance(to: EntryPosition(index: .zero, version: version))
+                try copy.commit([])
+                usable = version
+            }
+        } catch {
+            let problem = StateMachineProblem(
+                "the cluster cannot use version \(usable + 1), because its trial on an empty copy of the schema "
+                    + "ended with an error: \(error)",
+                advice: error is StorageError
+                    ? "remove the cause, and restart the node"
+                    : "install a release in which the migration works, also on empty tables, or the former release")
+            blockedUpgrade.withLock { $0 = problem }
+        }
+        return usable
     }
 
-    extension Date {
-        /// The time since 1970 in whole milliseconds, as SQLite counts it; nil if a client has sent an absurd date.
-        fileprivate var sinceEpoch: Duration? {
-            Int64(exactly: (timeIntervalSince1970 * 1000).rounded()).map { .milliseconds($0) }
+    private func createSchema(of original: SQLiteStore) throws {
+        let version = try original.presentVersion()
+        guard version > 0 else { return }
+        let statements = try original.database.inspect { try $0.use { try $0.statementsOfSchema() } }
+        try database.runSetup(step: 0) { connection in
+            try connection.use { db in
+                for statement in statements { try db.execute(sql: statement) }
+                try db.setMigratedVersion(version)
+            }
+        }
+        migratedVersion = version
+    }
+
+    private func presentVersion() throws -> Int {
+        if let migratedVersion { return migratedVersion }
+        let version = try database.inspect { try $0.use { try $0.migratedVersion() } }
+        migratedVersion = version
+        return version
+    }
+
+    // MARK: Reads
+
+    public func withReader<Value>(_ body: (Database) throws -> Value) throws -> Value { try database.read(body) }
+    public func answer(_ query: Query) throws -> Answer { try withReader { try machine.answer(query, in: $0) } }
+
+    // MARK: Files
+
+    public func open() throws -> [StateRecord] {
+        let records = try database.open()
+        (entry, migratedVersion) = (nil, nil)
+        loadTimer()
+        foreignKeys.suspect()
+        return records
+    }
+
+    public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+        (entry, migratedVersion) = (nil, nil)
+        try database.install(source, records: records)
+        loadTimer()
+        foreignKeys.suspect()
+    }
+
+    /// Returns whether a file is an SQLite database.
+    public func canImport(_ path: String) -> Bool { ReplicatedDatabase<GRDBConnection>.canImport(path) }
+
+    /// Returns a copy of an SQLite database, if it has everything that the migrations create.
+    ///
+    /// An export says which migrations it has. Any other file must have all of them.
+    public func importedState(from path: String) throws -> any SnapshotView {
+        var version = Machine.version
+        return try database.importedState(from: path) { source, trial in
+            let (recorded, parts) = try source.use { (try $0.migratedVersion(), Set(try $0.partsOfSchema())) }
+            guard recorded <= version else {
+                return ["it has version \(recorded), which this program does not know"]
+            }
+            if recorded > 0 { version = recorded }
+            try SQLiteStore(machine, in: trial).migrate(to: version)
+            return try trial.inspect { try $0.use { try $0.partsOfSchema() } }.filter { !parts.contains($0) }
+                .map { "\($0) is missing, which the migrations create" }
+        } finish: {
+            try $0.execute(Database.statements(toRecord: version))
         }
     }
+
+    public func sync() throws { try database.sync() }
+    public func measureDisk() -> DiskSpace? { database.measureDisk() }
+    public func releaseSpace() { database.releaseSpace() }
+    public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
+    public func makeTemporary() -> SQLiteStore { SQLiteStore(machine, in: database.makeTemporary()) }
+    public func close() { database.close() }
+
+    // MARK: Outputs
+
+    public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws {
+        guard Output.self != Void.self else { return }
+        guard let output = output as? any Codable else { throw CommandRefused("a \(Output.self) is not Codable") }
+        try BinaryCoder.append(output, to: &bytes)
+    }
+
+    public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output {
+        if let nothing = () as? Output, Output.self == Void.self { return nothing }
+        guard let type = Output.self as? any Codable.Type,
+            let output = try BinaryCoder.decode(type, from: bytes) as? Output
+        else { throw CommandRefused("a \(Output.self) is not Codable") }
+        return output
+    }
+}
+
+/// The error for user code that cannot work. It halts the state machine, and is never a refusal.
+private struct StepFailed: Error, CustomStringConvertible {
+    let description: String
+}
+
+extension Date {
+    /// The time since 1970 in whole milliseconds, as SQLite counts it; nil if a client has sent an absurd date.
+    fileprivate var sinceEpoch: Duration? {
+        Int64(exactly: (timeIntervalSince1970 * 1000).rounded()).map { .milliseconds($0) }
+    }
+}
 #endif

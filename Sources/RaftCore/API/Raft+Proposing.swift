@@ -40,19 +40,19 @@ extension Raft: Replicated {
     ) async throws(RaftError) -> Machine.Output {
         do {
             #if DEBUG
-                return try await withCheckedThrowingContinuation {
-                    host.mailbox.post(
-                        proposal: TaskProposal(
-                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
-                            continuation: $0))
-                }
+            return try await withCheckedThrowingContinuation {
+                host.mailbox.post(
+                    proposal: TaskProposal(
+                        payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
+                        continuation: $0))
+            }
             #else
-                return try await withUnsafeThrowingContinuation {
-                    host.mailbox.post(
-                        proposal: TaskProposal(
-                            payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
-                            continuation: $0))
-                }
+            return try await withUnsafeThrowingContinuation {
+                host.mailbox.post(
+                    proposal: TaskProposal(
+                        payload: payload, version: version, requiredTerm: requiredTerm, trace: trace,
+                        continuation: $0))
+            }
             #endif
         } catch {
             throw error as? RaftError ?? RaftError(.failed, "\(error)")

@@ -107,8 +107,8 @@ public struct RaftOptions: Hashable, Sendable {
     package var snapshotWindow = 32
 
     #if TestBuild
-        /// The one rule that this node breaks on purpose.
-        package var mutation: Mutation?
+    /// The one rule that this node breaks on purpose.
+    package var mutation: Mutation?
     #endif
 
     public init() {}

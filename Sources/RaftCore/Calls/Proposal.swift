@@ -71,9 +71,9 @@ package class TypedProposal<Output: Sendable>: Proposal, @unchecked Sendable {
 package final class TaskProposal<Output: Sendable>: TypedProposal<Output>, @unchecked Sendable {
     // Unchecked as its superclass is: the continuation is immutable and Sendable.
     #if DEBUG
-        package typealias Continuation = CheckedContinuation<Output, any Error>
+    package typealias Continuation = CheckedContinuation<Output, any Error>
     #else
-        package typealias Continuation = UnsafeContinuation<Output, any Error>
+    package typealias Continuation = UnsafeContinuation<Output, any Error>
     #endif
     private let continuation: Continuation
 

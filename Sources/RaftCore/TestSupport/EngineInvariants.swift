@@ -5,7 +5,7 @@ extension RaftEngine {
     /// after each step. In other builds it does nothing.
     package func checkInvariants() {
         #if DEBUG || TestBuild
-            if let broken = brokenInvariant() { preconditionFailure(broken) }
+        if let broken = brokenInvariant() { preconditionFailure(broken) }
         #endif
     }
 

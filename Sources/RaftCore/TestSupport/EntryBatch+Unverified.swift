@@ -1,5 +1,5 @@
 #if TestBuild
-    package import RaftMembership
+package import RaftMembership
 #endif
 
 extension EntryBatch {
@@ -15,26 +15,26 @@ extension EntryBatch {
     }
 
     #if TestBuild
-        /// Creates a batch of `count` entries of which only the lengths are checked, to break rule D3.
-        package init(unverified bytes: [UInt8], firstIndex: LogIndex, count: Int) throws(StorageError) {
-            var offsets: [UInt32] = [0]
-            let damage: StorageError? = bytes.withUnsafeBytes { buffer in
-                var offset = 0
-                do throws(StorageError) {
-                    for _ in 0..<count {
-                        offset += try EntryHeader(UnsafeRawBufferPointer(rebasing: buffer[offset...])).totalLength
-                        guard offset <= buffer.count else { throw .truncated }
-                        offsets.append(UInt32(offset))
-                    }
-                    return nil
-                } catch {
-                    return error
+    /// Creates a batch of `count` entries of which only the lengths are checked, to break rule D3.
+    package init(unverified bytes: [UInt8], firstIndex: LogIndex, count: Int) throws(StorageError) {
+        var offsets: [UInt32] = [0]
+        let damage: StorageError? = bytes.withUnsafeBytes { buffer in
+            var offset = 0
+            do throws(StorageError) {
+                for _ in 0..<count {
+                    offset += try EntryHeader(UnsafeRawBufferPointer(rebasing: buffer[offset...])).totalLength
+                    guard offset <= buffer.count else { throw .truncated }
+                    offsets.append(UInt32(offset))
                 }
+                return nil
+            } catch {
+                return error
             }
-            if let damage { throw damage }
-            self.init(
-                storage: Storage(bytes: bytes, offsets: offsets, firstIndex: firstIndex, isPlain: false),
-                lower: 0, upper: count)
         }
+        if let damage { throw damage }
+        self.init(
+            storage: Storage(bytes: bytes, offsets: offsets, firstIndex: firstIndex, isPlain: false),
+            lower: 0, upper: count)
+    }
     #endif
 }

@@ -1,103 +1,103 @@
 #if TestBuild
-    import Synchronization
+import Synchronization
 
-    /// A rule that can be broken on purpose, to show that the tests notice it.
-    ///
-    /// The sources have no switches: `make prove` adds them to a copy, from the table in `Tools/RaftProof/Switches`. At
-    /// most one rule is broken at a time. The engine and the driver take it from the node's options, so that parallel
-    /// runs do not affect each other. Storage and transport take it from ``during(_:)``.
-    package enum Mutation: String, CaseIterable, Sendable {
-        // Votes and terms.
-        case grantVoteBeforePersist, requestVotesBeforePersist, forgetVoteOnStepDown, compareLogsByIndex, countLateVotes
-        case adoptTermOnPreVote, countVoteTwice, singleVoterWaits, ignoreStickiness, leadWithoutQuorum
-        case ignoreTermInReplies, leadAloneWithoutElection, raiseTermWithoutPersist
-        // Log.
-        case truncateWithoutConflict, trustHeartbeatCommit, keepSuspectInQuorum, conflictHintStays, tearCommit
-        case goOnAfterFailedWrite, completionByIndex, acknowledgeBeforeDurable, leaderCountsItselfEarly
-        case completionsInOrder, skipUnknownKind
-        case campaignDamaged, voteByIntactLog, repairByTruncation, joinHistories
-        // Commit and apply.
-        case commitEarlierTerm, commitUnverified, commitBeforeCheck, countLearners, applyTwice
-        case applyBeforeDurable, skipFailedCommand, readHalted, forgetCrashes, serveBeforeNoOp
-        // State on disk.
-        case forgetChangedSessions, answerBeforeCommit, keepUndoneSessions, stayHalted
-        case purgeWithoutSync, dropCopyWithoutSync, keepCommitHint
-        case acceptForeignState, acceptStateBehind, serveUnconfirmedState, sendStateRecord, copyAlways, keepCopy
-        // Progress.
-        case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
-        // Reads.
-        case readWithoutRound, lateRoundConfirms, forgetReadsOnStepDown, readBeforeApplied
-        case leaseFromReceipt, ignoreDrift, leaseWithoutSecondLook, leaseFromMinority, forgetPromise
-        case keepLeaseAfterTransfer, voteAfterRestart, readAtOwnCommit, ageFromLeader, answerUnconfirmed
-        case answerBeforeCatchUp
-        // Membership.
-        case formWithoutAllAnswers, announceBeforeDurable, ignoreMark, acceptSuperseded
-        case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
-        // Versions.
-        case proposeTooEarly, raiseVersionEarly
-        // Witnesses.
-        case allowWitnessMajority, sendBodiesToWitness, mixCopies, campaignAsWitness, transferToWitness, readAtWitness
-        case sendEarlyToWitness
-        case changeBeforeNoOp, overlapChanges, leaveJointUnfinished, forgetDeparting, tellUncommittedRemoval
-        case leadFromOutside, ignoreOldHalf, keepTruncatedConfiguration, campaignAfterRemoval
-        // Snapshots.
-        case acknowledgeUninstalled, restoreBeforeDurable, installOldSnapshot, forgetCompactedConfiguration
-        case purgeUnderPeers
-        // Transfer.
-        case transferToLaggard, transferForEver
-        case keepPriority
-        // Disk.
-        case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
-        case transferToFull, stayFull, writePastRefused
-        // Proposals.
-        case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
-        case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
-        // Client sessions.
-        case applyRepeated, loseSessions, expireByLocalClock, executeExpired
-        // The log's time, and timers.
-        case stampOnlyOwn, countPause, countOutage, continueOtherTerm, timerTooEarly, timerWithoutBrake
-        // The storage in LMDB.
-        case commitWithoutSync, commitWithoutMetaSync, splitCommit, splitBatch, recoverUnverified, serveUnverified
-        case ignoreDirtyFlag, writeAfterFailedCommit, ignoreFailedCommit, openWithoutLock, ignoreFullDisk
-        case trustPageCache, trustNames, snapshotWithoutSync, forgetSnapshotBody, compactWithoutSync
-        // The write-ahead log in front of it.
-        case writeAheadLogWithoutSync, takeForeignWriteAheadLog, reuseUncopied, forgetWriteAheadLog
-        case ignoreLostRecord, writeAheadLogUnchecked, readOldEntries
-        // The recovery from a lost quorum.
-        case recoverInTwoCommits
-        // The transport on sockets.
-        case deliverBeforeGreeting, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
-        case carryAllWithoutCluster, ignoreObjections, skipFrameChecksum, unboundedFrames, admitAnyUser
-        case unboundedQueue, keepForAbsentPeers, redialWithoutPause
+/// A rule that can be broken on purpose, to show that the tests notice it.
+///
+/// The sources have no switches: `make prove` adds them to a copy, from the table in `Tools/RaftProof/Switches`. At
+/// most one rule is broken at a time. The engine and the driver take it from the node's options, so that parallel
+/// runs do not affect each other. Storage and transport take it from ``during(_:)``.
+package enum Mutation: String, CaseIterable, Sendable {
+    // Votes and terms.
+    case grantVoteBeforePersist, requestVotesBeforePersist, forgetVoteOnStepDown, compareLogsByIndex, countLateVotes
+    case adoptTermOnPreVote, countVoteTwice, singleVoterWaits, ignoreStickiness, leadWithoutQuorum
+    case ignoreTermInReplies, leadAloneWithoutElection, raiseTermWithoutPersist
+    // Log.
+    case truncateWithoutConflict, trustHeartbeatCommit, keepSuspectInQuorum, conflictHintStays, tearCommit
+    case goOnAfterFailedWrite, completionByIndex, acknowledgeBeforeDurable, leaderCountsItselfEarly
+    case completionsInOrder, skipUnknownKind
+    case campaignDamaged, voteByIntactLog, repairByTruncation, joinHistories
+    // Commit and apply.
+    case commitEarlierTerm, commitUnverified, commitBeforeCheck, countLearners, applyTwice
+    case applyBeforeDurable, skipFailedCommand, readHalted, forgetCrashes, serveBeforeNoOp
+    // State on disk.
+    case forgetChangedSessions, answerBeforeCommit, keepUndoneSessions, stayHalted
+    case purgeWithoutSync, dropCopyWithoutSync, keepCommitHint
+    case acceptForeignState, acceptStateBehind, serveUnconfirmedState, sendStateRecord, copyAlways, keepCopy
+    // Progress.
+    case assumeMatch, hintMovesMatch, acceptEarlierStream, leakInflight, probeWithoutBackoff, ignoreUncommittedCap
+    // Reads.
+    case readWithoutRound, lateRoundConfirms, forgetReadsOnStepDown, readBeforeApplied
+    case leaseFromReceipt, ignoreDrift, leaseWithoutSecondLook, leaseFromMinority, forgetPromise
+    case keepLeaseAfterTransfer, voteAfterRestart, readAtOwnCommit, ageFromLeader, answerUnconfirmed
+    case answerBeforeCatchUp
+    // Membership.
+    case formWithoutAllAnswers, announceBeforeDurable, ignoreMark, acceptSuperseded
+    case leaveReturnedOut, leaveOutdatedOut, joinTheDead, believeUnasked
+    // Versions.
+    case proposeTooEarly, raiseVersionEarly
+    // Witnesses.
+    case allowWitnessMajority, sendBodiesToWitness, mixCopies, campaignAsWitness, transferToWitness, readAtWitness
+    case sendEarlyToWitness
+    case changeBeforeNoOp, overlapChanges, leaveJointUnfinished, forgetDeparting, tellUncommittedRemoval
+    case leadFromOutside, ignoreOldHalf, keepTruncatedConfiguration, campaignAfterRemoval
+    // Snapshots.
+    case acknowledgeUninstalled, restoreBeforeDurable, installOldSnapshot, forgetCompactedConfiguration
+    case purgeUnderPeers
+    // Transfer.
+    case transferToLaggard, transferForEver
+    case keepPriority
+    // Disk.
+    case leadWithHungDisk, reportBeforeCommit, retryFailedSync, skipChecksums
+    case transferToFull, stayFull, writePastRefused
+    // Proposals.
+    case forgetAbandonedProposals, succeedByIndex, forwardTruncated, forwardCovered
+    case applyForwardedAgain, answerOtherMembers, rejectSentCalls, forwardFromAnywhere, tellForwarderLater
+    // Client sessions.
+    case applyRepeated, loseSessions, expireByLocalClock, executeExpired
+    // The log's time, and timers.
+    case stampOnlyOwn, countPause, countOutage, continueOtherTerm, timerTooEarly, timerWithoutBrake
+    // The storage in LMDB.
+    case commitWithoutSync, commitWithoutMetaSync, splitCommit, splitBatch, recoverUnverified, serveUnverified
+    case ignoreDirtyFlag, writeAfterFailedCommit, ignoreFailedCommit, openWithoutLock, ignoreFullDisk
+    case trustPageCache, trustNames, snapshotWithoutSync, forgetSnapshotBody, compactWithoutSync
+    // The write-ahead log in front of it.
+    case writeAheadLogWithoutSync, takeForeignWriteAheadLog, reuseUncopied, forgetWriteAheadLog
+    case ignoreLostRecord, writeAheadLogUnchecked, readOldEntries
+    // The recovery from a lost quorum.
+    case recoverInTwoCommits
+    // The transport on sockets.
+    case deliverBeforeGreeting, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
+    case carryAllWithoutCluster, ignoreObjections, skipFrameChecksum, unboundedFrames, admitAnyUser
+    case unboundedQueue, keepForAbsentPeers, redialWithoutPause
 
-        /// Whether this build was made from the copy of the sources that has the switches.
-        package static let hasSwitches = false
+    /// Whether this build was made from the copy of the sources that has the switches.
+    package static let hasSwitches = false
 
-        private static let inProcess = Mutex<Mutation?>(nil)
+    private static let inProcess = Mutex<Mutation?>(nil)
 
-        /// Breaks this rule in all storages and transports while `body` runs. No other test may run meanwhile.
-        package func during<Result>(_ body: () async throws -> Result) async rethrows -> Result {
-            Self.inProcess.withLock {
-                precondition($0 == nil, "run tests that break rules with --no-parallel")
-                $0 = self
-            }
-            defer { Self.inProcess.withLock { $0 = nil } }
-            return try await body()
+    /// Breaks this rule in all storages and transports while `body` runs. No other test may run meanwhile.
+    package func during<Result>(_ body: () async throws -> Result) async rethrows -> Result {
+        Self.inProcess.withLock {
+            precondition($0 == nil, "run tests that break rules with --no-parallel")
+            $0 = self
         }
-
-        /// Returns whether storages and transports break the rule on purpose.
-        package static func breaks(_ rule: Mutation) -> Bool { inProcess.withLock { $0 == rule } }
+        defer { Self.inProcess.withLock { $0 = nil } }
+        return try await body()
     }
 
-    extension EngineOptions {
-        /// Returns whether this node breaks the rule on purpose.
-        package func breaks(_ rule: Mutation) -> Bool { options.mutation == rule }
-    }
+    /// Returns whether storages and transports break the rule on purpose.
+    package static func breaks(_ rule: Mutation) -> Bool { inProcess.withLock { $0 == rule } }
+}
 
-    extension RaftEngine {
-        func breaks(_ rule: Mutation) -> Bool { options.breaks(rule) }
-    }
+extension EngineOptions {
+    /// Returns whether this node breaks the rule on purpose.
+    package func breaks(_ rule: Mutation) -> Bool { options.mutation == rule }
+}
+
+extension RaftEngine {
+    func breaks(_ rule: Mutation) -> Bool { options.breaks(rule) }
+}
 #else
-    /// An empty list of mutations, so that the tools of the proofs compile in every build.
-    package enum Mutation: Sendable {}
+/// An empty list of mutations, so that the tools of the proofs compile in every build.
+package enum Mutation: Sendable {}
 #endif

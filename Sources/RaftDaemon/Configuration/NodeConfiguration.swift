@@ -214,13 +214,13 @@ extension NodeConfiguration {
             throw complain("is given, but \(missing) is not: set \(keys.joined(separator: ", ")), or none of them")
         }
         #if TLS
-            return TLSFiles(
-                certificate: try settings.text(keys[0]), key: try settings.text(keys[1]),
-                authorities: try settings.text(keys[2]), revokedKeys: try settings.list("tls.revokedKeys"))
+        return TLSFiles(
+            certificate: try settings.text(keys[0]), key: try settings.text(keys[1]),
+            authorities: try settings.text(keys[2]), revokedKeys: try settings.list("tls.revokedKeys"))
         #else
-            throw complain(
-                "cannot be used, as this program was built without TLS: build it with --traits default,TLS, or install "
-                    + "the package, which has TLS")
+        throw complain(
+            "cannot be used, as this program was built without TLS: build it with --traits default,TLS, or install "
+                + "the package, which has TLS")
         #endif
     }
 

@@ -1,12 +1,12 @@
 import ArgumentParser
 
 #if SQLite
-    import Glibc
-    import RaftClient
-    import RaftCore
-    import RaftMembership
-    import RaftSQL
-    import RaftTracing
+import Glibc
+import RaftClient
+import RaftCore
+import RaftMembership
+import RaftSQL
+import RaftTracing
 #endif
 
 /// The command `raftctl sql`.
@@ -52,153 +52,152 @@ struct RunSQLCommand: AsyncParsableCommand {
 }
 
 #if !SQLite
-    extension RunSQLCommand {
-        func run() async throws {
-            throw Failure(.usage, "this raftctl was built without SQLite: build it with --traits default,SQLite")
-        }
+extension RunSQLCommand {
+    func run() async throws {
+        throw Failure(.usage, "this raftctl was built without SQLite: build it with --traits default,SQLite")
     }
+}
 #else
-    extension RunSQLCommand {
-        func run() async throws {
-            if let export { return try await write(to: export) }
-            let statements = [try statement()]
-            let client = try global.client(isOperator: false, machine: SQLMachine.name, expectsSlowCalls: true)
-            if let results = try await query(statements, with: client) {
-                try show(results, index: nil)
-            } else {
-                let (results, index) = try await apply(SQLBatch(statements), with: client)
-                try show(results, index: index, summary: Self.summary(of: results))
-            }
-            await client.close()
+extension RunSQLCommand {
+    func run() async throws {
+        if let export { return try await write(to: export) }
+        let statements = [try statement()]
+        let client = try global.client(isOperator: false, machine: SQLMachine.name, expectsSlowCalls: true)
+        if let results = try await query(statements, with: client) {
+            try show(results, index: nil)
+        } else {
+            let (results, index) = try await apply(SQLBatch(statements), with: client)
+            try show(results, index: index, summary: Self.summary(of: results))
         }
-
-        // MARK: Arguments
-
-        private func statement() throws(Failure) -> SQLStatement {
-            let bytes: [UInt8]
-            if let file {
-                let descriptor = open(file, O_RDONLY | O_CLOEXEC)
-                guard descriptor >= 0 else { throw Failure(.failed, "\(file) cannot be read: \(Self.systemError)") }
-                defer { close(descriptor) }
-                bytes = try ValueArgument.contents(of: descriptor, named: file, "the text", atMost: 256 << 20)
-            } else if words[0] == "-" {
-                bytes = try ValueArgument.standardInput("the text", atMost: 256 << 20)
-            } else {
-                bytes = Array(words[0].utf8)
-            }
-            guard let sql = String(validating: bytes, as: UTF8.self) else {
-                throw Failure(.usage, "the statements are not valid UTF-8: write other bytes as x'00ff'")
-            }
-            var statement = SQLStatement(sql, words.dropFirst(file == nil ? 1 : 0).map(Self.value))
-            for pair in named {
-                guard let sign = pair.firstIndex(of: "=") else {
-                    throw Failure(.usage, "--named \(pair) has no value: write NAME=VALUE")
-                }
-                statement.named[String(pair[..<sign])] = Self.value(String(pair[sign...].dropFirst()))
-            }
-            return statement
-        }
-
-        /// Returns the value of a parameter. It is a number only if that loses nothing, so `007` stays a text.
-        static func value(_ word: String) -> SQLValue {
-            if word == "NULL" { return .null }
-            if let number = Int64(word), "\(number)" == word { return .integer(number) }
-            if let number = Double(word), number.isFinite, "\(number)" == word { return .real(number) }
-            guard word.count >= 2, word.hasSuffix("'") else { return .text(word) }
-            if word.hasPrefix("'") { return .text(String(word.dropFirst().dropLast())) }
-            guard word.count >= 3, word.hasPrefix("x'") else { return .text(word) }
-            return SQLValue(hex: word.dropFirst(2).dropLast()) ?? .text(word)
-        }
-
-        // MARK: Calls
-
-        /// Sends statements as a query. Returns nil if they may write, which only SQLite can tell.
-        private func query(_ statements: [SQLStatement], with client: RaftClient) async throws(Failure) -> [SQLResult]?
-        {
-            do {
-                return try await client.machine(SQLMachine.self).query(statements, freshness.guarantee)
-            } catch {
-                if error.refusal(as: SQLError.self)?.code == .notReadOnly { return nil }
-                throw Self.failure(error, isChange: false)
-            }
-        }
-
-        private func apply(_ command: SQLBatch, with client: RaftClient) async throws -> ([SQLResult], LogIndex?) {
-            var bytes: [UInt8] = []
-            SQLMachine.encodeCommand(command, into: &bytes)
-            let session = client.makeSession()
-            let applied: (output: [UInt8], index: LogIndex?)
-            do {
-                applied = try await session.proposeForIndex(bytes)
-            } catch {
-                let failure = Self.failure(error, isChange: true)
-                // Closing the session would wait for another timeout.
-                if !failure.isTemporary { await session.close() }
-                throw failure
-            }
-            await session.close()
-            return (try applied.output.withUnsafeBytes { try SQLMachine.decodeOutput($0) }, applied.index)
-        }
-
-        private static func failure(_ error: RaftError, isChange: Bool) -> Failure {
-            if let refusal = error.refusal(as: SQLError.self) { return Failure(.refused, "\(refusal)") }
-            if error.code == .tooLarge, error.outcome == .rejected {
-                return Failure(.refused, "\(error.message); to load a whole database, give its file to raftd restore")
-            }
-            guard error.code == .wrongMachine else { return Failure(error, isChange: isChange) }
-            return Failure(.refused, "\(error.message): raftctl sql needs nodes with machine.module: sql")
-        }
-
-        // MARK: Output
-
-        private func show(_ results: [SQLResult], index: LogIndex?, summary: String? = nil) throws(Failure) {
-            guard global.output == .text else {
-                return try StandardOutput.write(json: ["index": index?.rawValue, "results": results])
-            }
-            let tables = results.filter { !$0.columns.isEmpty }.map { result in
-                var table = TextTable(heads: result.columns.map(EscapedText.line))
-                for row in result.rows { table.add(row.map(\.description)) }
-                return table.text
-            }
-            try StandardOutput.write(tables.joined(separator: "\n") + (summary ?? ""))
-        }
-
-        private static func summary(of results: [SQLResult]) -> String {
-            let (changes, last) = (results.reduce(0) { $0 + $1.changes }, results.last?.lastRowID ?? 0)
-            return "\(changes) \(changes == 1 ? "row" : "rows") changed\(last == 0 ? "" : ", last row id \(last)")\n"
-        }
-
-        // MARK: Export
-
-        /// Takes a backup, and makes a database of it. The file gets its name only when it is complete.
-        private func write(to path: String) async throws {
-            guard access(path, F_OK) != 0 else {
-                throw Failure(.refused, "\(path) exists: remove it, or choose another name")
-            }
-            let (backup, partial) = ("\(path).\(getpid()).backup", "\(path).\(getpid()).partial")
-            defer { for file in [backup, partial] { unlink(file) } }
-            let client = try global.client(standardTimeout: .seconds(60), machine: SQLMachine.name)
-            let index: LogIndex
-            do {
-                let isStale = freshness.guarantee == .stale
-                _ = try await client.backup(to: BackupFileWriter(to: backup), stale: isStale, taken: 0)
-                await client.close()
-                let reader = try BackupFileReader(backup)
-                index = reader.header.snapshot.last.index
-                try SnapshotBody.read(reader.header.snapshot, from: reader, isCancelled: { false }) {
-                    try SQLiteSnapshot.export($0, to: partial)
-                }
-            } catch let error as RaftError {
-                throw Self.failure(error, isChange: false)
-            } catch {
-                throw Failure(.failed, "\(path) cannot be written: \(error)")
-            }
-            guard rename(partial, path) == 0 else {
-                throw Failure(.failed, "\(path) cannot be written: \(Self.systemError)")
-            }
-            try global.show("\(path) has the database as of entry \(index)\n", ["file": path, "index": index.rawValue])
-        }
-
-        private static var systemError: String { String(cString: strerror(errno)) }
+        await client.close()
     }
+
+    // MARK: Arguments
+
+    private func statement() throws(Failure) -> SQLStatement {
+        let bytes: [UInt8]
+        if let file {
+            let descriptor = open(file, O_RDONLY | O_CLOEXEC)
+            guard descriptor >= 0 else { throw Failure(.failed, "\(file) cannot be read: \(Self.systemError)") }
+            defer { close(descriptor) }
+            bytes = try ValueArgument.contents(of: descriptor, named: file, "the text", atMost: 256 << 20)
+        } else if words[0] == "-" {
+            bytes = try ValueArgument.standardInput("the text", atMost: 256 << 20)
+        } else {
+            bytes = Array(words[0].utf8)
+        }
+        guard let sql = String(validating: bytes, as: UTF8.self) else {
+            throw Failure(.usage, "the statements are not valid UTF-8: write other bytes as x'00ff'")
+        }
+        var statement = SQLStatement(sql, words.dropFirst(file == nil ? 1 : 0).map(Self.value))
+        for pair in named {
+            guard let sign = pair.firstIndex(of: "=") else {
+                throw Failure(.usage, "--named \(pair) has no value: write NAME=VALUE")
+            }
+            statement.named[String(pair[..<sign])] = Self.value(String(pair[sign...].dropFirst()))
+        }
+        return statement
+    }
+
+    /// Returns the value of a parameter. It is a number only if that loses nothing, so `007` stays a text.
+    static func value(_ word: String) -> SQLValue {
+        if word == "NULL" { return .null }
+        if let number = Int64(word), "\(number)" == word { return .integer(number) }
+        if let number = Double(word), number.isFinite, "\(number)" == word { return .real(number) }
+        guard word.count >= 2, word.hasSuffix("'") else { return .text(word) }
+        if word.hasPrefix("'") { return .text(String(word.dropFirst().dropLast())) }
+        guard word.count >= 3, word.hasPrefix("x'") else { return .text(word) }
+        return SQLValue(hex: word.dropFirst(2).dropLast()) ?? .text(word)
+    }
+
+    // MARK: Calls
+
+    /// Sends statements as a query. Returns nil if they may write, which only SQLite can tell.
+    private func query(_ statements: [SQLStatement], with client: RaftClient) async throws(Failure) -> [SQLResult]? {
+        do {
+            return try await client.machine(SQLMachine.self).query(statements, freshness.guarantee)
+        } catch {
+            if error.refusal(as: SQLError.self)?.code == .notReadOnly { return nil }
+            throw Self.failure(error, isChange: false)
+        }
+    }
+
+    private func apply(_ command: SQLBatch, with client: RaftClient) async throws -> ([SQLResult], LogIndex?) {
+        var bytes: [UInt8] = []
+        SQLMachine.encodeCommand(command, into: &bytes)
+        let session = client.makeSession()
+        let applied: (output: [UInt8], index: LogIndex?)
+        do {
+            applied = try await session.proposeForIndex(bytes)
+        } catch {
+            let failure = Self.failure(error, isChange: true)
+            // Closing the session would wait for another timeout.
+            if !failure.isTemporary { await session.close() }
+            throw failure
+        }
+        await session.close()
+        return (try applied.output.withUnsafeBytes { try SQLMachine.decodeOutput($0) }, applied.index)
+    }
+
+    private static func failure(_ error: RaftError, isChange: Bool) -> Failure {
+        if let refusal = error.refusal(as: SQLError.self) { return Failure(.refused, "\(refusal)") }
+        if error.code == .tooLarge, error.outcome == .rejected {
+            return Failure(.refused, "\(error.message); to load a whole database, give its file to raftd restore")
+        }
+        guard error.code == .wrongMachine else { return Failure(error, isChange: isChange) }
+        return Failure(.refused, "\(error.message): raftctl sql needs nodes with machine.module: sql")
+    }
+
+    // MARK: Output
+
+    private func show(_ results: [SQLResult], index: LogIndex?, summary: String? = nil) throws(Failure) {
+        guard global.output == .text else {
+            return try StandardOutput.write(json: ["index": index?.rawValue, "results": results])
+        }
+        let tables = results.filter { !$0.columns.isEmpty }.map { result in
+            var table = TextTable(heads: result.columns.map(EscapedText.line))
+            for row in result.rows { table.add(row.map(\.description)) }
+            return table.text
+        }
+        try StandardOutput.write(tables.joined(separator: "\n") + (summary ?? ""))
+    }
+
+    private static func summary(of results: [SQLResult]) -> String {
+        let (changes, last) = (results.reduce(0) { $0 + $1.changes }, results.last?.lastRowID ?? 0)
+        return "\(changes) \(changes == 1 ? "row" : "rows") changed\(last == 0 ? "" : ", last row id \(last)")\n"
+    }
+
+    // MARK: Export
+
+    /// Takes a backup, and makes a database of it. The file gets its name only when it is complete.
+    private func write(to path: String) async throws {
+        guard access(path, F_OK) != 0 else {
+            throw Failure(.refused, "\(path) exists: remove it, or choose another name")
+        }
+        let (backup, partial) = ("\(path).\(getpid()).backup", "\(path).\(getpid()).partial")
+        defer { for file in [backup, partial] { unlink(file) } }
+        let client = try global.client(standardTimeout: .seconds(60), machine: SQLMachine.name)
+        let index: LogIndex
+        do {
+            let isStale = freshness.guarantee == .stale
+            _ = try await client.backup(to: BackupFileWriter(to: backup), stale: isStale, taken: 0)
+            await client.close()
+            let reader = try BackupFileReader(backup)
+            index = reader.header.snapshot.last.index
+            try SnapshotBody.read(reader.header.snapshot, from: reader, isCancelled: { false }) {
+                try SQLiteSnapshot.export($0, to: partial)
+            }
+        } catch let error as RaftError {
+            throw Self.failure(error, isChange: false)
+        } catch {
+            throw Failure(.failed, "\(path) cannot be written: \(error)")
+        }
+        guard rename(partial, path) == 0 else {
+            throw Failure(.failed, "\(path) cannot be written: \(Self.systemError)")
+        }
+        try global.show("\(path) has the database as of entry \(index)\n", ["file": path, "index": index.rawValue])
+    }
+
+    private static var systemError: String { String(cString: strerror(errno)) }
+}
 #endif

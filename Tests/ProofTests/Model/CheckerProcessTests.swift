@@ -19,12 +19,12 @@ struct CheckerProcessTests {
     }
 
     #if TestBuild
-        @Test("With a violation, the model command exits with 1 and prints a shortest path to it")
-        func broken() throws {
-            let (status, output) = try ReleaseProgram.run("model --root stale --terms 1 --mutation compareLogsByIndex")
-            #expect(status == 1)
-            #expect(output.contains("violated: leader completeness"), "\(output)")
-        }
+    @Test("With a violation, the model command exits with 1 and prints a shortest path to it")
+    func broken() throws {
+        let (status, output) = try ReleaseProgram.run("model --root stale --terms 1 --mutation compareLogsByIndex")
+        #expect(status == 1)
+        #expect(output.contains("violated: leader completeness"), "\(output)")
+    }
     #endif
 
     @Test("Wrong options are refused with exit code 64 and the correct usage")

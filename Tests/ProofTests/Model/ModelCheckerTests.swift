@@ -107,34 +107,34 @@ struct ModelCheckerTests {
     }
 
     #if TestBuild
-        @Test("A counterexample names the root, each event and the rule")
-        func counterexample() throws {
-            let trial = try #require(MutationCatalogue.modelled[.compareLogsByIndex])
-            let text = try #require(try trial.run(.compareLogsByIndex).counterexample).description
-            #expect(text.hasPrefix("from stale (node 1 has three entries"))
-            #expect(text.contains("  1. the election timeout of node 1 passes"))
-            #expect(text.contains("violated: leader completeness (§5.4)"))
-        }
+    @Test("A counterexample names the root, each event and the rule")
+    func counterexample() throws {
+        let trial = try #require(MutationCatalogue.modelled[.compareLogsByIndex])
+        let text = try #require(try trial.run(.compareLogsByIndex).counterexample).description
+        #expect(text.hasPrefix("from stale (node 1 has three entries"))
+        #expect(text.contains("  1. the election timeout of node 1 passes"))
+        #expect(text.contains("violated: leader completeness (§5.4)"))
+    }
 
-        @Test("Every mutation of a safety rule has a check that must detect it")
-        func catalogue() {
-            for rule in Mutation.allCases where rule.isSafety {
-                #expect(
-                    MutationCatalogue.simulated.contains(rule) || MutationCatalogue.modelled[rule] != nil
-                        // The tests of the write-ahead log check what a killed process leaves, as the conformance suite
-                        // does.
-                        || MutationCatalogue.modules[rule].map {
-                            $0.contains("conformance, ") || $0.hasSuffix("WriteAheadLogTests")
-                        }
-                            == true,
-                    "\(rule) (\(rule.rule))")
-            }
-            for rule in Mutation.allCases {
-                let isAsked =
-                    MutationCatalogue.simulated.contains(rule) || MutationCatalogue.modelled[rule] != nil
-                    || MutationCatalogue.tested[rule] != nil || MutationCatalogue.modules[rule] != nil
-                #expect(isAsked, "nothing looks for \(rule)")
-            }
+    @Test("Every mutation of a safety rule has a check that must detect it")
+    func catalogue() {
+        for rule in Mutation.allCases where rule.isSafety {
+            #expect(
+                MutationCatalogue.simulated.contains(rule) || MutationCatalogue.modelled[rule] != nil
+                    // The tests of the write-ahead log check what a killed process leaves, as the conformance suite
+                    // does.
+                    || MutationCatalogue.modules[rule].map {
+                        $0.contains("conformance, ") || $0.hasSuffix("WriteAheadLogTests")
+                    }
+                        == true,
+                "\(rule) (\(rule.rule))")
         }
+        for rule in Mutation.allCases {
+            let isAsked =
+                MutationCatalogue.simulated.contains(rule) || MutationCatalogue.modelled[rule] != nil
+                || MutationCatalogue.tested[rule] != nil || MutationCatalogue.modules[rule] != nil
+            #expect(isAsked, "nothing looks for \(rule)")
+        }
+    }
     #endif
 }

@@ -14,32 +14,32 @@ struct SimulatorProcessTests {
     }
 
     #if TestBuild
-        /// Arguments with a seed that fails with this mutation.
-        private static let failing = "simulate --seed 3 --short --mutation forgetAbandonedProposals"
+    /// Arguments with a seed that fails with this mutation.
+    private static let failing = "simulate --seed 3 --short --mutation forgetAbandonedProposals"
 
-        @Test("The first replay command reproduces a failure, and the last one does so with fewer faults")
-        func replayCommands() throws {
-            let (status, output) = try ReleaseProgram.run(Self.failing)
-            #expect(status == 1)
-            let lines = output.split(separator: "\n")
-            let prefix = "replay: raft-check "
-            let commands = lines.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
-            #expect(commands.first == Self.failing, "\(output)")
-            let last = try #require(commands.last)
-            #expect(
-                last.contains(" --faults ") && last.contains(" --until ") && last.hasSuffix(" --trace"), "\(output)")
+    @Test("The first replay command reproduces a failure, and the last one does so with fewer faults")
+    func replayCommands() throws {
+        let (status, output) = try ReleaseProgram.run(Self.failing)
+        #expect(status == 1)
+        let lines = output.split(separator: "\n")
+        let prefix = "replay: raft-check "
+        let commands = lines.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
+        #expect(commands.first == Self.failing, "\(output)")
+        let last = try #require(commands.last)
+        #expect(
+            last.contains(" --faults ") && last.contains(" --until ") && last.hasSuffix(" --trace"), "\(output)")
 
-            let narrowed = try #require(lines.first { $0.hasPrefix("narrowed down ") })
-            let failure = try #require(narrowed.firstRange(of: " ms: ").map { narrowed[$0.upperBound...] })
-            let again = try ReleaseProgram.run(String(last.dropLast(" --trace".count)))
-            #expect(again.status == 1 && again.output.contains("FAILED \(failure)"), "\(last)\n\(again.output)")
-        }
+        let narrowed = try #require(lines.first { $0.hasPrefix("narrowed down ") })
+        let failure = try #require(narrowed.firstRange(of: " ms: ").map { narrowed[$0.upperBound...] })
+        let again = try ReleaseProgram.run(String(last.dropLast(" --trace".count)))
+        #expect(again.status == 1 && again.output.contains("FAILED \(failure)"), "\(last)\n\(again.output)")
+    }
 
-        @Test("A failing seed exits with 1 even if its two runs are the same")
-        func failingTwice() throws {
-            let (status, output) = try ReleaseProgram.run("\(Self.failing) --replay")
-            #expect(status == 1 && output.contains("the two runs are the same"), "\(output)")
-        }
+    @Test("A failing seed exits with 1 even if its two runs are the same")
+    func failingTwice() throws {
+        let (status, output) = try ReleaseProgram.run("\(Self.failing) --replay")
+        #expect(status == 1 && output.contains("the two runs are the same"), "\(output)")
+    }
     #endif
 
     @Test(

@@ -33,11 +33,11 @@ struct CertificateSettingTests {
     }
 
     #if !TLS
-        @Test("A program without TLS refuses certificates, and says which one has TLS")
-        func withoutTLS() throws {
-            let line = try complaint(Self.base + "tls: { certificate: /c, key: /k, authorities: /a }")
-            #expect(line.hasPrefix("node.yaml:3:21: tls.certificate: cannot be used"), "\(line)")
-            #expect(line.contains("built without TLS") && line.contains("--traits default,TLS"), "\(line)")
-        }
+    @Test("A program without TLS refuses certificates, and says which one has TLS")
+    func withoutTLS() throws {
+        let line = try complaint(Self.base + "tls: { certificate: /c, key: /k, authorities: /a }")
+        #expect(line.hasPrefix("node.yaml:3:21: tls.certificate: cannot be used"), "\(line)")
+        #expect(line.contains("built without TLS") && line.contains("--traits default,TLS"), "\(line)")
+    }
     #endif
 }

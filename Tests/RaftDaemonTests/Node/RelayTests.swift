@@ -132,19 +132,19 @@ struct RelayTests {
     }
 
     #if TLS
-        @Test("With TLS, a member relays only what the role of the client allows (N3, W11)")
-        func roles() async throws {
-            let cluster = try await Cluster(usesTLS: true)
-            let (reader, writer) = (cluster.client(role: "read"), cluster.client(role: "write"))
-            let command = try Self.put(1)
-            _ = try await writer.propose(command)
-            _ = try await reader.machine(KeyValueMachine.self).query(.get(key: [1]))
-            let write = await #expect(throws: RaftError.self) { try await reader.propose(command) }
-            #expect(write?.message.contains("needs the role write") == true)
-            let change = await #expect(throws: RaftError.self) { try await writer.change([.remove(2)]) }
-            #expect(change?.message.contains("needs the role operate") == true)
-            for client in [reader, writer] { await client.close() }
-            await cluster.shutdown()
-        }
+    @Test("With TLS, a member relays only what the role of the client allows (N3, W11)")
+    func roles() async throws {
+        let cluster = try await Cluster(usesTLS: true)
+        let (reader, writer) = (cluster.client(role: "read"), cluster.client(role: "write"))
+        let command = try Self.put(1)
+        _ = try await writer.propose(command)
+        _ = try await reader.machine(KeyValueMachine.self).query(.get(key: [1]))
+        let write = await #expect(throws: RaftError.self) { try await reader.propose(command) }
+        #expect(write?.message.contains("needs the role write") == true)
+        let change = await #expect(throws: RaftError.self) { try await writer.change([.remove(2)]) }
+        #expect(change?.message.contains("needs the role operate") == true)
+        for client in [reader, writer] { await client.close() }
+        await cluster.shutdown()
+    }
     #endif
 }

@@ -190,20 +190,20 @@ struct ByHandTests {
     // MARK: Mutations
 
     #if TestBuild
-        static let planted: [(Mutation, @Sendable (ClusterOptions) async throws -> Void)] = [
-            (.ignoreStickiness, { try await partedFromTheLeader(1, $0) }),
-            (.announceBeforeDurable, { try await killedWhileForming(1, $0) }),
-        ]
+    static let planted: [(Mutation, @Sendable (ClusterOptions) async throws -> Void)] = [
+        (.ignoreStickiness, { try await partedFromTheLeader(1, $0) }),
+        (.announceBeforeDurable, { try await killedWhileForming(1, $0) }),
+    ]
 
-        @Test(
-            "These tests detect rules that are broken on purpose (V9, V10, M9)", .enabled(if: Mutation.hasSwitches),
-            arguments: planted.indices)
-        func switches(position: Int) async throws {
-            let (rule, story) = Self.planted[position]
-            var options = ClusterOptions()
-            options.raft.mutation = rule
-            let failure = await #expect(throws: ScenarioFailure.self) { try await story(options) }
-            #expect(failure?.kind == .property, "\(String(describing: failure))")
-        }
+    @Test(
+        "These tests detect rules that are broken on purpose (V9, V10, M9)", .enabled(if: Mutation.hasSwitches),
+        arguments: planted.indices)
+    func switches(position: Int) async throws {
+        let (rule, story) = Self.planted[position]
+        var options = ClusterOptions()
+        options.raft.mutation = rule
+        let failure = await #expect(throws: ScenarioFailure.self) { try await story(options) }
+        #expect(failure?.kind == .property, "\(String(describing: failure))")
+    }
     #endif
 }

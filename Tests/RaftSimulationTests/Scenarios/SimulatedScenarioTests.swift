@@ -140,37 +140,37 @@ struct SimulatedScenarioTests {
     }
 
     #if TestBuild
-        static let planted: [(Mutation, Scenario, ScenarioFailure.Kind)] = [
-            (.readWithoutRound, .partAndPauseTheLeader, .notLinearizable),
-            (.leadWithoutQuorum, .partitionTheLeaderAway, .property),
-            (.acknowledgeBeforeDurable, .restartAllAtOnce, .property),
-            (.grantVoteBeforePersist, .loseTheLeader, .property),
-            (.applyTwice, .followerCannotReachLeader, .property),
-            (.forgetVoteOnStepDown, .leaderCannotReachFollower, .property),
-            (.leadFromOutside, .replaceEveryMember, .property),
-            (.forgetDeparting, .growAndShrink, .property),
-            (.transferToLaggard, .handOverLeadership, .property),
-            (.acknowledgeUninstalled, .compactUnderLoad, .property),
-            (.leaveReturnedOut, .emptyOneDisk, .overdue),
-        ]
+    static let planted: [(Mutation, Scenario, ScenarioFailure.Kind)] = [
+        (.readWithoutRound, .partAndPauseTheLeader, .notLinearizable),
+        (.leadWithoutQuorum, .partitionTheLeaderAway, .property),
+        (.acknowledgeBeforeDurable, .restartAllAtOnce, .property),
+        (.grantVoteBeforePersist, .loseTheLeader, .property),
+        (.applyTwice, .followerCannotReachLeader, .property),
+        (.forgetVoteOnStepDown, .leaderCannotReachFollower, .property),
+        (.leadFromOutside, .replaceEveryMember, .property),
+        (.forgetDeparting, .growAndShrink, .property),
+        (.transferToLaggard, .handOverLeadership, .property),
+        (.acknowledgeUninstalled, .compactUnderLoad, .property),
+        (.leaveReturnedOut, .emptyOneDisk, .overdue),
+    ]
 
-        @Test(
-            "The scenarios detect rules that are broken on purpose (R1, V1, V3, V9, L10, C4, M4, M6, M10, S2, T1)",
-            .enabled(if: Mutation.hasSwitches), arguments: planted.indices)
-        func switches(position: Int) async throws {
-            let (rule, scenario, kind) = Self.planted[position]
-            for seed in UInt64(1)...20 {
-                var options = ClusterOptions.scenario(seed: seed)
-                options.raft.mutation = rule
-                do {
-                    try await scenario.simulate(seed: seed, options: options)
-                } catch let failure as ScenarioFailure {
-                    #expect(failure.kind == kind, "\(failure)")
-                    #expect(failure.message.contains("scenario: \(scenario.name); seed: \(seed)"), "\(failure)")
-                    return
-                }
+    @Test(
+        "The scenarios detect rules that are broken on purpose (R1, V1, V3, V9, L10, C4, M4, M6, M10, S2, T1)",
+        .enabled(if: Mutation.hasSwitches), arguments: planted.indices)
+    func switches(position: Int) async throws {
+        let (rule, scenario, kind) = Self.planted[position]
+        for seed in UInt64(1)...20 {
+            var options = ClusterOptions.scenario(seed: seed)
+            options.raft.mutation = rule
+            do {
+                try await scenario.simulate(seed: seed, options: options)
+            } catch let failure as ScenarioFailure {
+                #expect(failure.kind == kind, "\(failure)")
+                #expect(failure.message.contains("scenario: \(scenario.name); seed: \(seed)"), "\(failure)")
+                return
             }
-            Issue.record("\(rule) is not noticed by twenty seeds of “\(scenario)”")
         }
+        Issue.record("\(rule) is not noticed by twenty seeds of “\(scenario)”")
+    }
     #endif
 }

@@ -19,9 +19,9 @@ final class StorageFault: Sendable {
 }
 
 #if SANITIZED
-    /// Whether the tests run with a sanitizer. Then most crashes are left out: they are about files, and would take
-    /// minutes.
-    let isSanitized = true
+/// Whether the tests run with a sanitizer. Then most crashes are left out: they are about files, and would take
+/// minutes.
+let isSanitized = true
 #else
-    let isSanitized = false
+let isSanitized = false
 #endif

@@ -32,7 +32,7 @@ package enum SeedRun {
     /// One seed in four does, among them seeds of every other kind. A mutation runs only where it matters.
     package static func isStored(_ seed: UInt64, with mutation: Mutation?) -> Bool {
         #if TestBuild
-            if let mutation { return mutation.needsStoredState }
+        if let mutation { return mutation.needsStoredState }
         #endif
         return (seed &+ seed / 16) % 4 == 0
     }
@@ -47,7 +47,7 @@ package enum SeedRun {
     ) throws(SimulationFailure) -> SimulationReport {
         var plan = SimulationPlan(seed: seed, options: nil, mayBesiege: true)
         #if TestBuild
-            plan.cluster.raft.mutation = mutation
+        plan.cluster.raft.mutation = mutation
         #endif
         if requirements.isShort { plan.rest = nil }
         // In addition to the seeds' own faults. All other seeds stay the same.

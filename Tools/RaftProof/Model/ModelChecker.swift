@@ -24,9 +24,9 @@ package struct ModelChecker {
     package init(_ options: ModelOptions) throws {
         var options = options
         #if TestBuild
-            if let mutation = options.mutation, ModelMessage.rulesThatReviveMessages.contains(mutation) {
-                options.forgetsDeadMessages = false
-            }
+        if let mutation = options.mutation, ModelMessage.rulesThatReviveMessages.contains(mutation) {
+            options.forgetsDeadMessages = false
+        }
         #endif
         self.options = options
         var tables = ModelTables(

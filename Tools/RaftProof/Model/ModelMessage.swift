@@ -65,10 +65,10 @@ struct ModelMessage: Sendable {
     }
 
     #if TestBuild
-        static let rulesThatReviveMessages: [Mutation] = [
-            .countLateVotes, .acceptEarlierStream, .ignoreTermInReplies, .countVoteTwice, .raiseTermWithoutPersist,
-            .requestVotesBeforePersist,
-        ]
+    static let rulesThatReviveMessages: [Mutation] = [
+        .countLateVotes, .acceptEarlierStream, .ignoreTermInReplies, .countVoteTwice, .raiseTermWithoutPersist,
+        .requestVotesBeforePersist,
+    ]
     #endif
 }
 

@@ -29,7 +29,7 @@ package struct ModelOptions: Sendable {
         var options = RaftOptions()
         if root.sendsSingleEntries { options.maximumRequestBytes = 1 }
         #if TestBuild
-            options.mutation = mutation
+        options.mutation = mutation
         #endif
         return EngineOptions(options)
     }

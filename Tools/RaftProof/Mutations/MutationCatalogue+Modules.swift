@@ -1,47 +1,47 @@
 #if TestBuild
-    package import RaftCore
+package import RaftCore
 
-    extension MutationCatalogue {
-        /// Rules of storage and transport. The simulator has its own storage and transport, so it cannot detect them.
-        /// Each value names the conformance property or the test that does. All are in the `SwitchTests` of the module.
-        package static let modules: [Mutation: String] = [
-            .commitWithoutSync: "storage conformance, power-lost-at-any-call",
-            .commitWithoutMetaSync: "storage conformance, power-lost-at-any-call",
-            .trustPageCache: "storage conformance, power-lost-after-kill",
-            .trustNames: "storage conformance, power-lost-after-kill",
-            .splitCommit: "storage conformance, killed-at-any-call",
-            .splitBatch: "storage conformance, killed-at-any-call",
-            .serveUnverified: "storage conformance, damage",
-            .openWithoutLock: "storage conformance, one-opener",
-            .recoverUnverified: "storage conformance, damage",
-            .ignoreDirtyFlag: "storage conformance, damage-after-failure",
-            .writeAfterFailedCommit: "storage conformance, failed-commit",
-            .ignoreFailedCommit: "storage conformance, failed-commit",
-            .ignoreFullDisk: "storage conformance, reserve",
-            .snapshotWithoutSync: "storage conformance, snapshot-crashes",
-            .forgetSnapshotBody: "storage conformance, snapshot-crashes",
-            .writeAheadLogWithoutSync: "storage conformance, power-lost-at-any-call",
-            .takeForeignWriteAheadLog: "RaftStorageLMDBTests.WriteAheadLogTests",
-            .reuseUncopied: "RaftStorageLMDBTests.WriteAheadLogTests",
-            .forgetWriteAheadLog: "storage conformance, killed-at-any-call",
-            .ignoreLostRecord: "RaftStorageLMDBTests.WriteAheadLogTests",
-            .writeAheadLogUnchecked: "storage conformance, refusal-is-whole",
-            .readOldEntries: "storage conformance, truncate",
-            .compactWithoutSync: "storage conformance, power-lost-at-any-call",
-            .acceptOtherName: "transport conformance, cluster-name",
-            .acceptOtherCluster: "transport conformance, cluster-identity",
-            .believeSender: "transport conformance, sender",
-            .deliverToFormerIncarnation: "transport conformance, addressee",
-            .carryAllWithoutCluster: "transport conformance, formation-only",
-            .ignoreObjections: "transport conformance, objections",
-            .keepForAbsentPeers: "transport conformance, absent-peers",
-            .deliverBeforeGreeting: "RaftTransportUnixTests.SwitchTests",
-            .skipFrameChecksum: "RaftTransportUnixTests.SwitchTests",
-            .unboundedFrames: "RaftTransportUnixTests.SwitchTests",
-            .admitAnyUser: "RaftTransportUnixTests.SwitchTests",
-            .unboundedQueue: "RaftTransportUnixTests.SwitchTests",
-            .redialWithoutPause: "RaftTransportUnixTests.SwitchTests",
-            .recoverInTwoCommits: "RaftStorageLMDBTests.ClusterRecoveryTests",
-        ]
-    }
+extension MutationCatalogue {
+    /// Rules of storage and transport. The simulator has its own storage and transport, so it cannot detect them.
+    /// Each value names the conformance property or the test that does. All are in the `SwitchTests` of the module.
+    package static let modules: [Mutation: String] = [
+        .commitWithoutSync: "storage conformance, power-lost-at-any-call",
+        .commitWithoutMetaSync: "storage conformance, power-lost-at-any-call",
+        .trustPageCache: "storage conformance, power-lost-after-kill",
+        .trustNames: "storage conformance, power-lost-after-kill",
+        .splitCommit: "storage conformance, killed-at-any-call",
+        .splitBatch: "storage conformance, killed-at-any-call",
+        .serveUnverified: "storage conformance, damage",
+        .openWithoutLock: "storage conformance, one-opener",
+        .recoverUnverified: "storage conformance, damage",
+        .ignoreDirtyFlag: "storage conformance, damage-after-failure",
+        .writeAfterFailedCommit: "storage conformance, failed-commit",
+        .ignoreFailedCommit: "storage conformance, failed-commit",
+        .ignoreFullDisk: "storage conformance, reserve",
+        .snapshotWithoutSync: "storage conformance, snapshot-crashes",
+        .forgetSnapshotBody: "storage conformance, snapshot-crashes",
+        .writeAheadLogWithoutSync: "storage conformance, power-lost-at-any-call",
+        .takeForeignWriteAheadLog: "RaftStorageLMDBTests.WriteAheadLogTests",
+        .reuseUncopied: "RaftStorageLMDBTests.WriteAheadLogTests",
+        .forgetWriteAheadLog: "storage conformance, killed-at-any-call",
+        .ignoreLostRecord: "RaftStorageLMDBTests.WriteAheadLogTests",
+        .writeAheadLogUnchecked: "storage conformance, refusal-is-whole",
+        .readOldEntries: "storage conformance, truncate",
+        .compactWithoutSync: "storage conformance, power-lost-at-any-call",
+        .acceptOtherName: "transport conformance, cluster-name",
+        .acceptOtherCluster: "transport conformance, cluster-identity",
+        .believeSender: "transport conformance, sender",
+        .deliverToFormerIncarnation: "transport conformance, addressee",
+        .carryAllWithoutCluster: "transport conformance, formation-only",
+        .ignoreObjections: "transport conformance, objections",
+        .keepForAbsentPeers: "transport conformance, absent-peers",
+        .deliverBeforeGreeting: "RaftTransportUnixTests.SwitchTests",
+        .skipFrameChecksum: "RaftTransportUnixTests.SwitchTests",
+        .unboundedFrames: "RaftTransportUnixTests.SwitchTests",
+        .admitAnyUser: "RaftTransportUnixTests.SwitchTests",
+        .unboundedQueue: "RaftTransportUnixTests.SwitchTests",
+        .redialWithoutPause: "RaftTransportUnixTests.SwitchTests",
+        .recoverInTwoCommits: "RaftStorageLMDBTests.ClusterRecoveryTests",
+    ]
+}
 #endif

@@ -1,130 +1,130 @@
 #if TestBuild
-    package import RaftCore
-    import RaftSimulation
+package import RaftCore
+import RaftSimulation
 
-    /// The checks that must detect each broken rule.
-    package enum MutationCatalogue {
-        /// Mutations that the simulator cannot detect, each with the reason. The model checker catches the safety rules
-        /// among them.
-        package static let notSimulated: [Mutation] = [
-            // Needs writes that complete out of order, which the driver's writer never does.
-            .completionsInOrder,
-            // This release cannot simulate entries of a newer one.
-            .skipUnknownKind,
-            // No simulated node returns under a new incarnation yet, so no incarnation is superseded.
-            .acceptSuperseded,
-            // A node that lost data is kept out before a leader could notice it (rule M10).
-            .keepSuspectInQuorum,
-            // The requests of this leader always prove a follower's whole log. Those of another leader may not.
-            .commitUnverified,
-            // The answer includes everything that any client was told: a leader answers with what it has applied.
-            .readBeforeApplied,
-            // Each needs an order of messages that is rare in random runs.
-            .tellUncommittedRemoval, .commitEarlierTerm, .lateRoundConfirms, .ignoreTermInReplies,
-            .completionByIndex,
-            .readWithoutRound,
-            // Needs a witness that becomes a voter while another node sends it a snapshot, which takes too many runs.
-            .mixCopies,
-            // Not a safety rule: it limits work.
-            .probeWithoutBackoff,
-            // A redundant check: the state machine gets only proposals whose own entries are committed.
-            .succeedByIndex,
-            // Needs the order of figure 8 while a caller waits.
-            .forwardTruncated,
-            // Nodes that do not answer are only temporarily away here. No administrator acts while data is lost.
-            .joinTheDead,
-            // Callers only wait longer.
-            .forwardFromAnywhere, .tellForwarderLater,
-            // Needs a leader that has heard from an earlier leader than that of its last entry, whose time was ahead.
-            .continueOtherTerm,
-            // Needs a leader that appends between a jump of its clock and its next check of the quorum.
-            .countPause,
-            // Not safety rules: no lease ends before its time, and a stale read may have any age.
-            .countOutage, .answerBeforeCatchUp,
-            // Not a safety rule: it limits work.
-            .timerWithoutBrake,
-        ]
+/// The checks that must detect each broken rule.
+package enum MutationCatalogue {
+    /// Mutations that the simulator cannot detect, each with the reason. The model checker catches the safety rules
+    /// among them.
+    package static let notSimulated: [Mutation] = [
+        // Needs writes that complete out of order, which the driver's writer never does.
+        .completionsInOrder,
+        // This release cannot simulate entries of a newer one.
+        .skipUnknownKind,
+        // No simulated node returns under a new incarnation yet, so no incarnation is superseded.
+        .acceptSuperseded,
+        // A node that lost data is kept out before a leader could notice it (rule M10).
+        .keepSuspectInQuorum,
+        // The requests of this leader always prove a follower's whole log. Those of another leader may not.
+        .commitUnverified,
+        // The answer includes everything that any client was told: a leader answers with what it has applied.
+        .readBeforeApplied,
+        // Each needs an order of messages that is rare in random runs.
+        .tellUncommittedRemoval, .commitEarlierTerm, .lateRoundConfirms, .ignoreTermInReplies,
+        .completionByIndex,
+        .readWithoutRound,
+        // Needs a witness that becomes a voter while another node sends it a snapshot, which takes too many runs.
+        .mixCopies,
+        // Not a safety rule: it limits work.
+        .probeWithoutBackoff,
+        // A redundant check: the state machine gets only proposals whose own entries are committed.
+        .succeedByIndex,
+        // Needs the order of figure 8 while a caller waits.
+        .forwardTruncated,
+        // Nodes that do not answer are only temporarily away here. No administrator acts while data is lost.
+        .joinTheDead,
+        // Callers only wait longer.
+        .forwardFromAnywhere, .tellForwarderLater,
+        // Needs a leader that has heard from an earlier leader than that of its last entry, whose time was ahead.
+        .continueOtherTerm,
+        // Needs a leader that appends between a jump of its clock and its next check of the quorum.
+        .countPause,
+        // Not safety rules: no lease ends before its time, and a stale read may have any age.
+        .countOutage, .answerBeforeCatchUp,
+        // Not a safety rule: it limits work.
+        .timerWithoutBrake,
+    ]
 
-        /// Mutations that the model checker detects, each within a second or two.
-        package static let modelled: [Mutation: ModelTrial] = [
-            .grantVoteBeforePersist: ModelTrial("empty", ModelBudget(terms: 1)),
-            .requestVotesBeforePersist: ModelTrial("empty", ModelBudget(terms: 1)),
-            .forgetVoteOnStepDown: ModelTrial("empty", ModelBudget(terms: 2)),
-            .compareLogsByIndex: ModelTrial("stale", ModelBudget(terms: 1)),
-            .countLateVotes: ModelTrial("empty", ModelBudget(terms: 2, entries: 1)),
-            .adoptTermOnPreVote: ModelTrial("empty", ModelBudget(terms: 1)),
-            .ignoreTermInReplies: ModelTrial("suffix", ModelBudget(terms: 2, entries: 1)),
-            .keepSuspectInQuorum: ModelTrial("led", ModelBudget(terms: 1, entries: 1, heartbeats: 2, amnesias: 1)),
-            .completionByIndex: ModelTrial("suffix", ModelBudget(terms: 2, entries: 1)),
-            .completionsInOrder: ModelTrial("empty", ModelBudget(terms: 2, entries: 1)),
-            .skipUnknownKind: ModelTrial("led", ModelBudget(terms: 1, unusualMessages: 1)),
-            .commitEarlierTerm: ModelTrial("figure8c", ModelBudget(terms: 1)),
-            .commitUnverified: ModelTrial("overhang", ModelBudget(terms: 1, heartbeats: 1, unusualMessages: 1)),
-            .readBeforeApplied: ModelTrial("led", ModelBudget(terms: 1, entries: 1, heartbeats: 1, reads: 1)),
-            .lateRoundConfirms: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
-            .readWithoutRound: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
-            .acceptSuperseded: ModelTrial("led", ModelBudget(terms: 1, entries: 1, unusualMessages: 1)),
-            .ignoreOldHalf: ModelTrial("replace", ModelBudget(terms: 1, changes: 1)),
-            .keepTruncatedConfiguration: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
-            .tellUncommittedRemoval: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
-            .changeBeforeNoOp: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
-            .sendEarlyToWitness: ModelTrial("witness", ModelBudget(terms: 0, entries: 1)),
-            .sendBodiesToWitness: ModelTrial("witness", ModelBudget(terms: 0, entries: 1)),
-            .campaignAsWitness: ModelTrial("witness", ModelBudget(terms: 1)),
-            .transferToWitness: ModelTrial("witness", ModelBudget(terms: 0, transfers: 1)),
-            .readAtWitness: ModelTrial("witness", ModelBudget(terms: 0, reads: 1)),
-            .mixCopies: ModelTrial("otherCopy", ModelBudget(terms: 0, changes: 1)),
-            .acknowledgeUninstalled: ModelTrial("behind", ModelBudget(terms: 0)),
-            .restoreBeforeDurable: ModelTrial("behind", ModelBudget(terms: 0)),
-            .installOldSnapshot: ModelTrial("behind", ModelBudget(terms: 0, duplicates: 2)),
-            .forgetCompactedConfiguration: ModelTrial("led", ModelBudget(terms: 0, crashes: 1, snapshots: 1)),
-        ]
+    /// Mutations that the model checker detects, each within a second or two.
+    package static let modelled: [Mutation: ModelTrial] = [
+        .grantVoteBeforePersist: ModelTrial("empty", ModelBudget(terms: 1)),
+        .requestVotesBeforePersist: ModelTrial("empty", ModelBudget(terms: 1)),
+        .forgetVoteOnStepDown: ModelTrial("empty", ModelBudget(terms: 2)),
+        .compareLogsByIndex: ModelTrial("stale", ModelBudget(terms: 1)),
+        .countLateVotes: ModelTrial("empty", ModelBudget(terms: 2, entries: 1)),
+        .adoptTermOnPreVote: ModelTrial("empty", ModelBudget(terms: 1)),
+        .ignoreTermInReplies: ModelTrial("suffix", ModelBudget(terms: 2, entries: 1)),
+        .keepSuspectInQuorum: ModelTrial("led", ModelBudget(terms: 1, entries: 1, heartbeats: 2, amnesias: 1)),
+        .completionByIndex: ModelTrial("suffix", ModelBudget(terms: 2, entries: 1)),
+        .completionsInOrder: ModelTrial("empty", ModelBudget(terms: 2, entries: 1)),
+        .skipUnknownKind: ModelTrial("led", ModelBudget(terms: 1, unusualMessages: 1)),
+        .commitEarlierTerm: ModelTrial("figure8c", ModelBudget(terms: 1)),
+        .commitUnverified: ModelTrial("overhang", ModelBudget(terms: 1, heartbeats: 1, unusualMessages: 1)),
+        .readBeforeApplied: ModelTrial("led", ModelBudget(terms: 1, entries: 1, heartbeats: 1, reads: 1)),
+        .lateRoundConfirms: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
+        .readWithoutRound: ModelTrial("deposed", ModelBudget(terms: 0, reads: 1)),
+        .acceptSuperseded: ModelTrial("led", ModelBudget(terms: 1, entries: 1, unusualMessages: 1)),
+        .ignoreOldHalf: ModelTrial("replace", ModelBudget(terms: 1, changes: 1)),
+        .keepTruncatedConfiguration: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
+        .tellUncommittedRemoval: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
+        .changeBeforeNoOp: ModelTrial("remove", ModelBudget(terms: 1, changes: 1)),
+        .sendEarlyToWitness: ModelTrial("witness", ModelBudget(terms: 0, entries: 1)),
+        .sendBodiesToWitness: ModelTrial("witness", ModelBudget(terms: 0, entries: 1)),
+        .campaignAsWitness: ModelTrial("witness", ModelBudget(terms: 1)),
+        .transferToWitness: ModelTrial("witness", ModelBudget(terms: 0, transfers: 1)),
+        .readAtWitness: ModelTrial("witness", ModelBudget(terms: 0, reads: 1)),
+        .mixCopies: ModelTrial("otherCopy", ModelBudget(terms: 0, changes: 1)),
+        .acknowledgeUninstalled: ModelTrial("behind", ModelBudget(terms: 0)),
+        .restoreBeforeDurable: ModelTrial("behind", ModelBudget(terms: 0)),
+        .installOldSnapshot: ModelTrial("behind", ModelBudget(terms: 0, duplicates: 2)),
+        .forgetCompactedConfiguration: ModelTrial("led", ModelBudget(terms: 0, crashes: 1, snapshots: 1)),
+    ]
 
-        /// Mutations that a test with the rule's id detects. These rules are about limited work, liveness and similar.
-        package static let tested: [Mutation: String] = [
-            .probeWithoutBackoff: "SwitchTests",
-            .succeedByIndex: "SwitchTests", .forwardTruncated: "SwitchTests", .forwardCovered: "SwitchTests",
-            .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
-            .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
-            .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
-            .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests",
-        ]
+    /// Mutations that a test with the rule's id detects. These rules are about limited work, liveness and similar.
+    package static let tested: [Mutation: String] = [
+        .probeWithoutBackoff: "SwitchTests",
+        .succeedByIndex: "SwitchTests", .forwardTruncated: "SwitchTests", .forwardCovered: "SwitchTests",
+        .believeUnasked: "SwitchTests", .forwardFromAnywhere: "SwitchTests", .tellForwarderLater: "SwitchTests",
+        .joinTheDead: "SwitchTests", .sendEarlyToWitness: "SwitchTests", .allowWitnessMajority: "SwitchTests",
+        .countPause: "SwitchTests", .continueOtherTerm: "SwitchTests", .timerWithoutBrake: "SwitchTests",
+        .countOutage: "SwitchTests", .answerBeforeCatchUp: "SwitchTests",
+    ]
 
-        package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
+    package static let simulated = Mutation.allCases.filter { !notSimulated.contains($0) && modules[$0] == nil }
 
-        /// Runs every check that may detect the broken rule.
-        package static func judge(_ rule: Mutation, seeds: ClosedRange<UInt64> = 1...1600) -> MutationVerdict {
-            MutationVerdict(
-                simulator: simulated.contains(rule) ? simulate(rule, seeds: seeds) : nil, model: explore(rule),
-                suite: tested[rule] ?? modules[rule])
-        }
+    /// Runs every check that may detect the broken rule.
+    package static func judge(_ rule: Mutation, seeds: ClosedRange<UInt64> = 1...1600) -> MutationVerdict {
+        MutationVerdict(
+            simulator: simulated.contains(rule) ? simulate(rule, seeds: seeds) : nil, model: explore(rule),
+            suite: tested[rule] ?? modules[rule])
+    }
 
-        /// Runs seeds until one fails.
-        package static func simulate(
-            _ rule: Mutation, seeds: ClosedRange<UInt64>
-        ) -> MutationVerdict.BySimulator? {
-            for seed in seeds {
-                do {
-                    _ = try SeedRun.run(seed, requirements: .short, mutation: rule)
-                } catch {
-                    let isBlind = (try? SeedRun.run(seed, requirements: .short, isStored: rule.needsStoredState)) == nil
-                    return MutationVerdict.BySimulator(
-                        property: "\(error.property): \(error.what)", seed: seed, isBlind: isBlind)
-                }
+    /// Runs seeds until one fails.
+    package static func simulate(
+        _ rule: Mutation, seeds: ClosedRange<UInt64>
+    ) -> MutationVerdict.BySimulator? {
+        for seed in seeds {
+            do {
+                _ = try SeedRun.run(seed, requirements: .short, mutation: rule)
+            } catch {
+                let isBlind = (try? SeedRun.run(seed, requirements: .short, isStored: rule.needsStoredState)) == nil
+                return MutationVerdict.BySimulator(
+                    property: "\(error.property): \(error.what)", seed: seed, isBlind: isBlind)
             }
+        }
+        return nil
+    }
+
+    package static func explore(_ rule: Mutation) -> MutationVerdict.ByModel? {
+        guard let trial = modelled[rule], let report = try? trial.run(rule), let found = report.counterexample
+        else {
             return nil
         }
-
-        package static func explore(_ rule: Mutation) -> MutationVerdict.ByModel? {
-            guard let trial = modelled[rule], let report = try? trial.run(rule), let found = report.counterexample
-            else {
-                return nil
-            }
-            let sound = try? trial.run(nil, depth: report.depth + 1)
-            return MutationVerdict.ByModel(
-                property: "\(found.violation.property): \(found.violation.what)", root: trial.root,
-                states: report.states,
-                depth: found.events.count, isBlind: sound == nil || sound?.counterexample != nil)
-        }
+        let sound = try? trial.run(nil, depth: report.depth + 1)
+        return MutationVerdict.ByModel(
+            property: "\(found.violation.property): \(found.violation.what)", root: trial.root,
+            states: report.states,
+            depth: found.events.count, isBlind: sound == nil || sound?.counterexample != nil)
     }
+}
 #endif

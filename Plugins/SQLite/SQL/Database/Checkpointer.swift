@@ -1,162 +1,162 @@
 #if SQLite
-    import Dispatch
-    import GRDBSQLite
-    import Glibc
-    import RaftCore
-    import Synchronization
+import Dispatch
+import GRDBSQLite
+import Glibc
+import RaftCore
+import Synchronization
 
-    /// Keeps SQLite's write-ahead log short, without a long pause for writes.
-    ///
-    /// SQLite starts the log again only when all of it is in the database, and no reader uses it. Under steady writes
-    /// that never happens by itself. So a thread copies most pages in the background, and then the writer copies the
-    /// rest.
-    ///
-    /// | size of the log | action |
-    /// |---|---|
-    /// | a 16th of the limit | a checkpoint, for which the writer waits up to 5 ms for readers |
-    /// | the limit | reads are interrupted |
-    /// | twice the limit | writes wait, and fail with `locked` if a read does not end |
-    ///
-    /// The growth during a snapshot does not count, because a copy that is interrupted would never be complete.
-    ///
-    /// `@unchecked Sendable`: the background thread uses only `connection`, `outcome` and constants. The writer uses
-    /// `connection` only while `running` is empty.
-    final class Checkpointer: @unchecked Sendable {
-        private let path: String
-        private let connection: RawConnection
-        /// The limit, in pages.
-        private let limit: Int
-        private let running = DispatchGroup()
-        /// The result of the work in the background: whether only few pages are left.
-        private let outcome = Mutex<Result<Bool, any Error>?>(nil)
-        private var isCopying = false
-        /// The size of the log at which the next checkpoint begins.
-        private var nextAttempt: Int
-        /// The size of the log when a snapshot last used it.
-        private var excused = 0
-        /// The error of a failed checkpoint. A failed sync is final (rule D2).
-        private var failure: (any Error)?
+/// Keeps SQLite's write-ahead log short, without a long pause for writes.
+///
+/// SQLite starts the log again only when all of it is in the database, and no reader uses it. Under steady writes
+/// that never happens by itself. So a thread copies most pages in the background, and then the writer copies the
+/// rest.
+///
+/// | size of the log | action |
+/// |---|---|
+/// | a 16th of the limit | a checkpoint, for which the writer waits up to 5 ms for readers |
+/// | the limit | reads are interrupted |
+/// | twice the limit | writes wait, and fail with `locked` if a read does not end |
+///
+/// The growth during a snapshot does not count, because a copy that is interrupted would never be complete.
+///
+/// `@unchecked Sendable`: the background thread uses only `connection`, `outcome` and constants. The writer uses
+/// `connection` only while `running` is empty.
+final class Checkpointer: @unchecked Sendable {
+    private let path: String
+    private let connection: RawConnection
+    /// The limit, in pages.
+    private let limit: Int
+    private let running = DispatchGroup()
+    /// The result of the work in the background: whether only few pages are left.
+    private let outcome = Mutex<Result<Bool, any Error>?>(nil)
+    private var isCopying = false
+    /// The size of the log at which the next checkpoint begins.
+    private var nextAttempt: Int
+    /// The size of the log when a snapshot last used it.
+    private var excused = 0
+    /// The error of a failed checkpoint. A failed sync is final (rule D2).
+    private var failure: (any Error)?
 
-        init(at path: String, limitInBytes: Int) throws {
-            self.path = path
-            connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
-            try connection.setPragmas()
-            try connection.execute("PRAGMA schema_version")
-            limit = max(64, limitInBytes / max(512, Int(try connection.run("PRAGMA page_size"))))
-            nextAttempt = limit / 16
-        }
+    init(at path: String, limitInBytes: Int) throws {
+        self.path = path
+        connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
+        try connection.setPragmas()
+        try connection.execute("PRAGMA schema_version")
+        limit = max(64, limitInBytes / max(512, Int(try connection.run("PRAGMA page_size"))))
+        nextAttempt = limit / 16
+    }
 
-        func close() {
-            wait()
-            connection.close()
-        }
+    func close() {
+        wait()
+        connection.close()
+    }
 
-        /// Waits until the work in the background has ended.
-        func wait() { running.wait() }
+    /// Waits until the work in the background has ended.
+    func wait() { running.wait() }
 
-        /// Throws the error of a checkpoint that has failed for good.
-        func check() throws {
-            if let failure { throw failure }
-        }
+    /// Throws the error of a checkpoint that has failed for good.
+    func check() throws {
+        if let failure { throw failure }
+    }
 
-        /// Does what a log of `pages` needs. Called before each transaction.
-        func maintain(pages: Int, hasViews: Bool, interruptReads: () -> Void) throws {
-            if pages < excused { excused = 0 }
-            if hasViews { excused = pages }
-            guard !hasViews, failure == nil else { return }
-            let growth = pages - excused
-            if growth >= 2 * limit {
-                wait()
-                _ = takeOutcome()
-                interruptReads()
-                guard !restartLog(waiting: 100), failure == nil else { return }
-                throw StorageError(
-                    .locked,
-                    "\(path): the write-ahead log cannot be emptied; end the read that blocks it, or free some space"
-                )
-            } else if isCopying {
-                guard let isNearEnd = takeOutcome() else { return }
-                nextAttempt = pages + limit / 32
-                if growth >= limit {
-                    interruptReads()
-                    _ = restartLog(waiting: 100)
-                } else if isNearEnd {
-                    _ = restartLog(waiting: 5)
-                }
-            } else if pages >= nextAttempt {
-                if growth >= limit { interruptReads() }
-                isCopying = true
-                DispatchQueue.global().async(group: running) { [self] in
-                    let result = Result { try copyPages() }
-                    outcome.withLock { $0 = result }
-                }
-            }
-        }
-
-        /// Copies all pages, and gives the space of the log back to the disk, unless a reader uses it.
-        func truncateLog() {
-            guard failure == nil else { return }
+    /// Does what a log of `pages` needs. Called before each transaction.
+    func maintain(pages: Int, hasViews: Bool, interruptReads: () -> Void) throws {
+        if pages < excused { excused = 0 }
+        if hasViews { excused = pages }
+        guard !hasViews, failure == nil else { return }
+        let growth = pages - excused
+        if growth >= 2 * limit {
             wait()
             _ = takeOutcome()
-            if failure == nil { _ = restartLog(waiting: 20, mode: SQLITE_CHECKPOINT_TRUNCATE) }
-        }
-
-        private func takeOutcome() -> Bool? {
-            guard let result = outcome.withLock({ $0.take() }) else { return nil }
-            isCopying = false
-            return attempt { try result.get() }
-        }
-
-        /// Returns the result of `body`; false if it throws. A full disk or a lock is tried again later.
-        private func attempt(_ body: () throws -> Bool) -> Bool {
-            do {
-                return try withStorageErrors(at: path, body)
-            } catch {
-                if ![.full, .locked].contains((error as? StorageError)?.code) { failure = error }
-                return false
+            interruptReads()
+            guard !restartLog(waiting: 100), failure == nil else { return }
+            throw StorageError(
+                .locked,
+                "\(path): the write-ahead log cannot be emptied; end the read that blocks it, or free some space"
+            )
+        } else if isCopying {
+            guard let isNearEnd = takeOutcome() else { return }
+            nextAttempt = pages + limit / 32
+            if growth >= limit {
+                interruptReads()
+                _ = restartLog(waiting: 100)
+            } else if isNearEnd {
+                _ = restartLog(waiting: 5)
             }
-        }
-
-        /// Copies pages until it has caught up with the writer, and returns false if a reader prevents that.
-        private func copyPages() throws -> Bool {
-            var before: Int32 = 0
-            for _ in 0..<8 {
-                var (logged, copied): (Int32, Int32) = (0, 0)
-                guard
-                    sqlite3_wal_checkpoint_v2(connection.handle, "main", SQLITE_CHECKPOINT_PASSIVE, &logged, &copied)
-                        == 0
-                else { throw SQLiteFailure(lastOf: connection.handle) }
-                try syncDatabase()
-                if Int(copied - before) <= limit / 256 { return Int(logged - copied) <= limit / 64 }
-                before = copied
-            }
-            // The writer is faster than the disk, so it must wait.
-            return true
-        }
-
-        /// Syncs the copied pages. SQLite leaves that to the checkpoint that reaches the end, for which writes wait.
-        private func syncDatabase() throws {
-            var file: UnsafeMutablePointer<sqlite3_file>?
-            sqlite3_file_control(connection.handle, "main", SQLITE_FCNTL_FILE_POINTER, &file)
-            guard file?.pointee.pMethods?.pointee.xSync(file, SQLITE_SYNC_NORMAL) == SQLITE_OK else {
-                throw StorageError(cannot: "sync", path)
-            }
-        }
-
-        /// Copies the rest, and waits until no reader uses the log. Returns whether the next write starts it again.
-        private func restartLog(waiting milliseconds: Int, mode: Int32 = SQLITE_CHECKPOINT_RESTART) -> Bool {
-            sqlite3_busy_handler(
-                connection.handle,
-                { limit, attempts in
-                    usleep(200)
-                    return Int(attempts) < Int(bitPattern: limit) ? 1 : 0
-                }, UnsafeMutableRawPointer(bitPattern: milliseconds * 5))
-            return attempt {
-                guard sqlite3_wal_checkpoint_v2(connection.handle, "main", mode, nil, nil) == 0
-                else { throw SQLiteFailure(lastOf: connection.handle) }
-                nextAttempt = limit / 16
-                return true
+        } else if pages >= nextAttempt {
+            if growth >= limit { interruptReads() }
+            isCopying = true
+            DispatchQueue.global().async(group: running) { [self] in
+                let result = Result { try copyPages() }
+                outcome.withLock { $0 = result }
             }
         }
     }
+
+    /// Copies all pages, and gives the space of the log back to the disk, unless a reader uses it.
+    func truncateLog() {
+        guard failure == nil else { return }
+        wait()
+        _ = takeOutcome()
+        if failure == nil { _ = restartLog(waiting: 20, mode: SQLITE_CHECKPOINT_TRUNCATE) }
+    }
+
+    private func takeOutcome() -> Bool? {
+        guard let result = outcome.withLock({ $0.take() }) else { return nil }
+        isCopying = false
+        return attempt { try result.get() }
+    }
+
+    /// Returns the result of `body`; false if it throws. A full disk or a lock is tried again later.
+    private func attempt(_ body: () throws -> Bool) -> Bool {
+        do {
+            return try withStorageErrors(at: path, body)
+        } catch {
+            if ![.full, .locked].contains((error as? StorageError)?.code) { failure = error }
+            return false
+        }
+    }
+
+    /// Copies pages until it has caught up with the writer, and returns false if a reader prevents that.
+    private func copyPages() throws -> Bool {
+        var before: Int32 = 0
+        for _ in 0..<8 {
+            var (logged, copied): (Int32, Int32) = (0, 0)
+            guard
+                sqlite3_wal_checkpoint_v2(connection.handle, "main", SQLITE_CHECKPOINT_PASSIVE, &logged, &copied)
+                    == 0
+            else { throw SQLiteFailure(lastOf: connection.handle) }
+            try syncDatabase()
+            if Int(copied - before) <= limit / 256 { return Int(logged - copied) <= limit / 64 }
+            before = copied
+        }
+        // The writer is faster than the disk, so it must wait.
+        return true
+    }
+
+    /// Syncs the copied pages. SQLite leaves that to the checkpoint that reaches the end, for which writes wait.
+    private func syncDatabase() throws {
+        var file: UnsafeMutablePointer<sqlite3_file>?
+        sqlite3_file_control(connection.handle, "main", SQLITE_FCNTL_FILE_POINTER, &file)
+        guard file?.pointee.pMethods?.pointee.xSync(file, SQLITE_SYNC_NORMAL) == SQLITE_OK else {
+            throw StorageError(cannot: "sync", path)
+        }
+    }
+
+    /// Copies the rest, and waits until no reader uses the log. Returns whether the next write starts it again.
+    private func restartLog(waiting milliseconds: Int, mode: Int32 = SQLITE_CHECKPOINT_RESTART) -> Bool {
+        sqlite3_busy_handler(
+            connection.handle,
+            { limit, attempts in
+                usleep(200)
+                return Int(attempts) < Int(bitPattern: limit) ? 1 : 0
+            }, UnsafeMutableRawPointer(bitPattern: milliseconds * 5))
+        return attempt {
+            guard sqlite3_wal_checkpoint_v2(connection.handle, "main", mode, nil, nil) == 0
+            else { throw SQLiteFailure(lastOf: connection.handle) }
+            nextAttempt = limit / 16
+            return true
+        }
+    }
+}
 #endif

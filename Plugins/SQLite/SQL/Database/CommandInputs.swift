@@ -1,108 +1,108 @@
 #if SQLite
-    import GRDBSQLite
-    import Glibc
+import GRDBSQLite
+import Glibc
 
-    /// The time, the chance and the counters that the statements of one command see. They are the same on every node.
-    ///
-    /// They are replaced below SQL, so that triggers and the defaults of columns are covered too.
-    ///
-    /// `@unchecked Sendable`: only the thread that runs the command uses it.
-    final class CommandInputs: @unchecked Sendable {
-        /// The inputs of the command that runs on this thread.
-        @TaskLocal static var current: CommandInputs?
+/// The time, the chance and the counters that the statements of one command see. They are the same on every node.
+///
+/// They are replaced below SQL, so that triggers and the defaults of columns are covered too.
+///
+/// `@unchecked Sendable`: only the thread that runs the command uses it.
+final class CommandInputs: @unchecked Sendable {
+    /// The inputs of the command that runs on this thread.
+    @TaskLocal static var current: CommandInputs?
 
-        /// Whether a statement has asked for the time, and the command has none.
-        private(set) var missedClock = false
-        private let wallClock: Duration?
-        private let earlierChanges: Int64
-        private var generator: UInt64
+    /// Whether a statement has asked for the time, and the command has none.
+    private(set) var missedClock = false
+    private let wallClock: Duration?
+    private let earlierChanges: Int64
+    private var generator: UInt64
 
-        init(seed: UInt64, wallClock: Duration?, on connection: OpaquePointer) {
-            self.wallClock = wallClock
-            earlierChanges = sqlite3_total_changes64(connection)
-            generator = Self.mix(seed)
-        }
+    init(seed: UInt64, wallClock: Duration?, on connection: OpaquePointer) {
+        self.wallClock = wallClock
+        earlierChanges = sqlite3_total_changes64(connection)
+        generator = Self.mix(seed)
+    }
 
-        // MARK: Time
+    // MARK: Time
 
-        /// The name of a VFS that is the default one, except that its clock shows the time of the command.
-        static let fileSystem: String = registerFileSystem(named: "raft-command") { system in
-            system.xCurrentTimeInt64 = { _, result in
-                guard let time = CommandInputs.current?.julianMilliseconds() else { return SQLITE_ERROR }
-                result?.pointee = time
-                return SQLITE_OK
-            }
-        }
-
-        private func julianMilliseconds() -> Int64? {
-            guard let wallClock else {
-                missedClock = true
-                return nil
-            }
-            let unixEpoch: Int128 = 210_866_760_000_000
-            return Int64(clamping: unixEpoch + wallClock.attoseconds / 1_000_000_000_000_000)
-        }
-
-        // MARK: Chance and counters
-
-        /// Replaces `random`, `randomblob` and `total_changes`.
-        static func replaceFunctions(of connection: OpaquePointer) throws {
-            typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
-            func replace(_ name: String, arguments: Int32, with function: Function) throws {
-                let flags = SQLITE_UTF8 | SQLITE_INNOCUOUS
-                guard sqlite3_create_function(connection, name, arguments, flags, nil, function, nil, nil) == SQLITE_OK
-                else { throw SQLiteFailure(lastOf: connection) }
-            }
-            try replace("random", arguments: 0) { call, _, _ in
-                // Like SQLite's own function, it never returns the number whose `abs` overflows.
-                let number = Int64(truncatingIfNeeded: CommandInputs.current?.next() ?? 0)
-                sqlite3_result_int64(call, max(number, -.max))
-            }
-            try replace("randomblob", arguments: 1) { call, _, values in
-                CommandInputs.current?.returnBlob(of: max(1, sqlite3_value_int64(values?[0])), from: call)
-            }
-            try replace("total_changes", arguments: 0) { call, _, _ in
-                let total = sqlite3_total_changes64(sqlite3_context_db_handle(call))
-                sqlite3_result_int64(call, total - (CommandInputs.current?.earlierChanges ?? total))
-            }
-        }
-
-        private func returnBlob(of count: Int64, from call: OpaquePointer?) {
-            guard count <= sqlite3_limit(sqlite3_context_db_handle(call), SQLITE_LIMIT_LENGTH, -1) else {
-                return sqlite3_result_error_toobig(call)
-            }
-            guard let bytes = sqlite3_malloc64(UInt64(count) + 8) else { return sqlite3_result_error_nomem(call) }
-            for offset in stride(from: 0, to: Int(count), by: 8) {
-                bytes.storeBytes(of: next().littleEndian, toByteOffset: offset, as: UInt64.self)
-            }
-            sqlite3_result_blob64(call, bytes, UInt64(count)) { sqlite3_free($0) }
-        }
-
-        /// Returns the next number of SplitMix64. Logs depend on these numbers, so they must never change.
-        private func next() -> UInt64 {
-            generator &+= 0x9e37_79b9_7f4a_7c15
-            return Self.mix(generator)
-        }
-
-        private static func mix(_ number: UInt64) -> UInt64 {
-            var bits = (number ^ number >> 30) &* 0xbf58_476d_1ce4_e5b9
-            bits = (bits ^ bits >> 27) &* 0x94d0_49bb_1331_11eb
-            return bits ^ bits >> 31
+    /// The name of a VFS that is the default one, except that its clock shows the time of the command.
+    static let fileSystem: String = registerFileSystem(named: "raft-command") { system in
+        system.xCurrentTimeInt64 = { _, result in
+            guard let time = CommandInputs.current?.julianMilliseconds() else { return SQLITE_ERROR }
+            result?.pointee = time
+            return SQLITE_OK
         }
     }
 
-    /// Registers a changed copy of a VFS for the life of the process, and returns its name.
-    /// - Parameter other: The name of the VFS to copy; nil for the default one.
-    func registerFileSystem(named name: String, basedOn other: String? = nil, change: (inout sqlite3_vfs) -> Void)
-        -> String
-    {
-        // Without a default, opening a database fails with "no such vfs".
-        guard var system = sqlite3_vfs_find(other)?.pointee else { return name }
-        system.zName = UnsafePointer(strdup(name))
-        change(&system)
-        let registered = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
-        registered.initialize(to: system)
-        sqlite3_vfs_register(registered, 0)
-        return name
+    private func julianMilliseconds() -> Int64? {
+        guard let wallClock else {
+            missedClock = true
+            return nil
+        }
+        let unixEpoch: Int128 = 210_866_760_000_000
+        return Int64(clamping: unixEpoch + wallClock.attoseconds / 1_000_000_000_000_000)
     }
+
+    // MARK: Chance and counters
+
+    /// Replaces `random`, `randomblob` and `total_changes`.
+    static func replaceFunctions(of connection: OpaquePointer) throws {
+        typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
+        func replace(_ name: String, arguments: Int32, with function: Function) throws {
+            let flags = SQLITE_UTF8 | SQLITE_INNOCUOUS
+            guard sqlite3_create_function(connection, name, arguments, flags, nil, function, nil, nil) == SQLITE_OK
+            else { throw SQLiteFailure(lastOf: connection) }
+        }
+        try replace("random", arguments: 0) { call, _, _ in
+            // Like SQLite's own function, it never returns the number whose `abs` overflows.
+            let number = Int64(truncatingIfNeeded: CommandInputs.current?.next() ?? 0)
+            sqlite3_result_int64(call, max(number, -.max))
+        }
+        try replace("randomblob", arguments: 1) { call, _, values in
+            CommandInputs.current?.returnBlob(of: max(1, sqlite3_value_int64(values?[0])), from: call)
+        }
+        try replace("total_changes", arguments: 0) { call, _, _ in
+            let total = sqlite3_total_changes64(sqlite3_context_db_handle(call))
+            sqlite3_result_int64(call, total - (CommandInputs.current?.earlierChanges ?? total))
+        }
+    }
+
+    private func returnBlob(of count: Int64, from call: OpaquePointer?) {
+        guard count <= sqlite3_limit(sqlite3_context_db_handle(call), SQLITE_LIMIT_LENGTH, -1) else {
+            return sqlite3_result_error_toobig(call)
+        }
+        guard let bytes = sqlite3_malloc64(UInt64(count) + 8) else { return sqlite3_result_error_nomem(call) }
+        for offset in stride(from: 0, to: Int(count), by: 8) {
+            bytes.storeBytes(of: next().littleEndian, toByteOffset: offset, as: UInt64.self)
+        }
+        sqlite3_result_blob64(call, bytes, UInt64(count)) { sqlite3_free($0) }
+    }
+
+    /// Returns the next number of SplitMix64. Logs depend on these numbers, so they must never change.
+    private func next() -> UInt64 {
+        generator &+= 0x9e37_79b9_7f4a_7c15
+        return Self.mix(generator)
+    }
+
+    private static func mix(_ number: UInt64) -> UInt64 {
+        var bits = (number ^ number >> 30) &* 0xbf58_476d_1ce4_e5b9
+        bits = (bits ^ bits >> 27) &* 0x94d0_49bb_1331_11eb
+        return bits ^ bits >> 31
+    }
+}
+
+/// Registers a changed copy of a VFS for the life of the process, and returns its name.
+/// - Parameter other: The name of the VFS to copy; nil for the default one.
+func registerFileSystem(named name: String, basedOn other: String? = nil, change: (inout sqlite3_vfs) -> Void)
+    -> String
+{
+    // Without a default, opening a database fails with "no such vfs".
+    guard var system = sqlite3_vfs_find(other)?.pointee else { return name }
+    system.zName = UnsafePointer(strdup(name))
+    change(&system)
+    let registered = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
+    registered.initialize(to: system)
+    sqlite3_vfs_register(registered, 0)
+    return name
+}
 #endif

@@ -1,148 +1,148 @@
 #if SQLite
-    import GRDBSQLite
-    import Glibc
-    public import RaftCore
+import GRDBSQLite
+import Glibc
+public import RaftCore
 
-    extension ReplicatedDatabase {
-        /// Returns whether a file begins like an SQLite database.
-        public static func canImport(_ file: String) -> Bool {
-            let descriptor = Glibc.open(file, O_RDONLY | O_CLOEXEC)
-            guard descriptor >= 0 else { return false }
-            defer { Glibc.close(descriptor) }
-            var header = [UInt8](repeating: 0, count: 16)
-            return Glibc.read(descriptor, &header, 16) == 16 && header.elementsEqual("SQLite format 3\0".utf8)
-        }
+extension ReplicatedDatabase {
+    /// Returns whether a file begins like an SQLite database.
+    public static func canImport(_ file: String) -> Bool {
+        let descriptor = Glibc.open(file, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return false }
+        defer { Glibc.close(descriptor) }
+        var header = [UInt8](repeating: 0, count: 16)
+        return Glibc.read(descriptor, &header, 16) == 16 && header.elementsEqual("SQLite format 3\0".utf8)
+    }
 
-        /// Checks an ordinary SQLite database, and returns a copy of it as a state. The file is not changed.
-        /// - Parameters:
-        ///   - file: The path of the database.
-        ///   - problems: Returns everything in `source` that the state machine cannot use. `trial` is an empty
-        ///     database, in which it can try statements.
-        ///   - finish: Adds what the state machine needs to the copy.
-        /// - Throws: `StorageError`, which has a line for each problem.
-        public func importedState(
-            from file: String, problems: (_ source: Connection, _ trial: ReplicatedDatabase) throws -> [String],
-            finish: (RawConnection) throws -> Void = { _ in }
-        ) throws -> any SnapshotView {
-            let trial = makeTemporary()
-            _ = try trial.open()
-            // Closing the trial deletes these files.
-            let scratch = trial.path + "-new"
-            let copy = trial.path + "-part"
-            try withStorageErrors(at: file) {
-                try Self.use(try openSource(file)) { connection, source in
-                    try Self.require(none: try Self.problems(ofFormat: source), in: file)
-                    try Self.require(none: try problems(connection, trial), in: file)
-                    try Self.copyPages(of: source, to: scratch)
-                }
-                defer { unlink(scratch) }
-                // With a read-only connection, VACUUM changes the row ids of a table with a CHECK constraint.
-                try Self.use(try connect(ScratchFiles.uri(of: scratch), false)) { _, source in
-                    try source.execute("PRAGMA ignore_check_constraints = ON")
-                    try Self.require(none: try Self.problems(ofRows: source), in: file)
-                    try source.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE")
-                    try withStorageErrors(at: copy) {
-                        _ = try source.texts("VACUUM INTO ?1", DatabaseFiles.uri(of: copy))
-                    }
-                }
+    /// Checks an ordinary SQLite database, and returns a copy of it as a state. The file is not changed.
+    /// - Parameters:
+    ///   - file: The path of the database.
+    ///   - problems: Returns everything in `source` that the state machine cannot use. `trial` is an empty
+    ///     database, in which it can try statements.
+    ///   - finish: Adds what the state machine needs to the copy.
+    /// - Throws: `StorageError`, which has a line for each problem.
+    public func importedState(
+        from file: String, problems: (_ source: Connection, _ trial: ReplicatedDatabase) throws -> [String],
+        finish: (RawConnection) throws -> Void = { _ in }
+    ) throws -> any SnapshotView {
+        let trial = makeTemporary()
+        _ = try trial.open()
+        // Closing the trial deletes these files.
+        let scratch = trial.path + "-new"
+        let copy = trial.path + "-part"
+        try withStorageErrors(at: file) {
+            try Self.use(try openSource(file)) { connection, source in
+                try Self.require(none: try Self.problems(ofFormat: source), in: file)
+                try Self.require(none: try problems(connection, trial), in: file)
+                try Self.copyPages(of: source, to: scratch)
             }
-            return try withStorageErrors(at: copy) {
-                let connection = try RawConnection(DatabaseFiles.uri(of: copy), isReadOnly: false)
-                defer { connection.close() }
-                // With statistics, plans would depend on when a member has read them.
-                try connection.execute("DROP TABLE IF EXISTS sqlite_stat1; DROP TABLE IF EXISTS sqlite_stat4")
-                // The file may be that of a node whose log is lost.
-                if try !connection.texts("SELECT 1 FROM sqlite_master WHERE sql = ?1", RecordTable.definition).isEmpty {
-                    try connection.execute("DROP TABLE _raft")
-                }
-                try RecordTable.create(in: connection)
-                try finish(connection)
-                return ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
-            }
-        }
-
-        /// Runs `body` on a deep stack, and closes the connection.
-        private static func use(_ connection: Connection, _ body: (Connection, RawConnection) throws -> Void) throws {
-            let raw = RawConnection(borrowing: connection.handle)
-            defer {
-                raw.close()
-                connection.close()
-            }
-            try DeepStack().run { try body(connection, raw) }
-        }
-
-        private static func copyPages(of source: RawConnection, to path: String) throws {
-            let file = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-            guard file >= 0 else { throw StorageError(cannot: "create", path) }
-            Glibc.close(file)
-            try withStorageErrors(at: path) {
-                let target = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
-                defer { target.close() }
-                try target.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")
-                let backup = sqlite3_backup_init(target.handle, "main", source.handle, "main")
-                let code = backup == nil ? SQLITE_ERROR : sqlite3_backup_step(backup, -1)
-                sqlite3_backup_finish(backup)
-                guard code == SQLITE_DONE else {
-                    throw SQLiteFailure(code: code, message: String(cString: sqlite3_errstr(code)), of: target.handle)
+            defer { unlink(scratch) }
+            // With a read-only connection, VACUUM changes the row ids of a table with a CHECK constraint.
+            try Self.use(try connect(ScratchFiles.uri(of: scratch), false)) { _, source in
+                try source.execute("PRAGMA ignore_check_constraints = ON")
+                try Self.require(none: try Self.problems(ofRows: source), in: file)
+                try source.execute("PRAGMA page_size = 4096; PRAGMA auto_vacuum = NONE")
+                try withStorageErrors(at: copy) {
+                    _ = try source.texts("VACUUM INTO ?1", DatabaseFiles.uri(of: copy))
                 }
             }
         }
-
-        private func openSource(_ file: String) throws -> Connection {
-            func open(_ options: String) throws -> Connection {
-                let connection = try connect(DatabaseFiles.uri(of: file) + options, true)
-                try RawConnection(borrowing: connection.handle).execute("SELECT 1 FROM sqlite_master WHERE 0")
-                return connection
+        return try withStorageErrors(at: copy) {
+            let connection = try RawConnection(DatabaseFiles.uri(of: copy), isReadOnly: false)
+            defer { connection.close() }
+            // With statistics, plans would depend on when a member has read them.
+            try connection.execute("DROP TABLE IF EXISTS sqlite_stat1; DROP TABLE IF EXISTS sqlite_stat4")
+            // The file may be that of a node whose log is lost.
+            if try !connection.texts("SELECT 1 FROM sqlite_master WHERE sql = ?1", RecordTable.definition).isEmpty {
+                try connection.execute("DROP TABLE _raft")
             }
-            do { return try open("") } catch let failure as SQLiteFailure {
-                // SQLite wants to create a write-ahead log beside the file, but the folder may be read-only.
-                guard [SQLITE_CANTOPEN, SQLITE_READONLY].contains(failure.code & 0xff),
-                    access(file + "-wal", F_OK) != 0, access(file + "-journal", F_OK) != 0
-                else { throw StorageError(.damaged, "\(file) cannot be read: \(failure)") }
-                return try open("?immutable=1")
-            }
-        }
-
-        private static func require(none problems: [String], in file: String) throws {
-            guard !problems.isEmpty else { return }
-            let head = "\(file) cannot be replicated as it is; change this in a copy, with sqlite3:"
-            throw StorageError(.foreign, ([head] + problems).joined(separator: "\n  "))
-        }
-
-        private static func problems(ofFormat source: RawConnection) throws -> [String] {
-            guard try source.texts("PRAGMA encoding") != ["UTF-8"] else { return [] }
-            return ["its texts are in UTF-16: load its .dump into a new file"]
-        }
-
-        /// A wrong index would later halt every member.
-        private static func problems(ofRows source: RawConnection) throws -> [String] {
-            if let reason = try SchemaFacts.hiddenName(on: source) { return [reason] }
-            var problems: [String]
-            do {
-                problems = try source.texts("PRAGMA integrity_check(20)").filter { $0 != "ok" }
-            } catch let failure as SQLiteFailure where failure.isRefusal || failure.code & 0xff == SQLITE_CORRUPT {
-                problems = [failure.description]
-            }
-            guard problems.isEmpty else {
-                return problems.map { "PRAGMA integrity_check: " + $0.split(separator: "\n").joined(separator: " ") }
-            }
-            for table in try source.texts(
-                "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND NOT wr")
-            {
-                guard let rowID = try source.rowIDName(of: table) else { continue }
-                if try source.run("SELECT max(\(rowID)) FROM \(table.asSQLName)") == .max {
-                    problems.append("table \(table): \(StatementRules.largestRowID)")
-                }
-            }
-            return problems
+            try RecordTable.create(in: connection)
+            try finish(connection)
+            return ImportedView(view: try DatabaseView(of: copy, countedIn: ViewCounter()), owner: trial)
         }
     }
 
-    /// The view of an imported copy. Its files are deleted with their owner, when the view is released.
-    private struct ImportedView: SnapshotView {
-        let view: DatabaseView
-        let owner: any Sendable
-
-        func write(to sink: SnapshotSink) throws { try view.write(to: sink) }
+    /// Runs `body` on a deep stack, and closes the connection.
+    private static func use(_ connection: Connection, _ body: (Connection, RawConnection) throws -> Void) throws {
+        let raw = RawConnection(borrowing: connection.handle)
+        defer {
+            raw.close()
+            connection.close()
+        }
+        try DeepStack().run { try body(connection, raw) }
     }
+
+    private static func copyPages(of source: RawConnection, to path: String) throws {
+        let file = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw StorageError(cannot: "create", path) }
+        Glibc.close(file)
+        try withStorageErrors(at: path) {
+            let target = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
+            defer { target.close() }
+            try target.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")
+            let backup = sqlite3_backup_init(target.handle, "main", source.handle, "main")
+            let code = backup == nil ? SQLITE_ERROR : sqlite3_backup_step(backup, -1)
+            sqlite3_backup_finish(backup)
+            guard code == SQLITE_DONE else {
+                throw SQLiteFailure(code: code, message: String(cString: sqlite3_errstr(code)), of: target.handle)
+            }
+        }
+    }
+
+    private func openSource(_ file: String) throws -> Connection {
+        func open(_ options: String) throws -> Connection {
+            let connection = try connect(DatabaseFiles.uri(of: file) + options, true)
+            try RawConnection(borrowing: connection.handle).execute("SELECT 1 FROM sqlite_master WHERE 0")
+            return connection
+        }
+        do { return try open("") } catch let failure as SQLiteFailure {
+            // SQLite wants to create a write-ahead log beside the file, but the folder may be read-only.
+            guard [SQLITE_CANTOPEN, SQLITE_READONLY].contains(failure.code & 0xff),
+                access(file + "-wal", F_OK) != 0, access(file + "-journal", F_OK) != 0
+            else { throw StorageError(.damaged, "\(file) cannot be read: \(failure)") }
+            return try open("?immutable=1")
+        }
+    }
+
+    private static func require(none problems: [String], in file: String) throws {
+        guard !problems.isEmpty else { return }
+        let head = "\(file) cannot be replicated as it is; change this in a copy, with sqlite3:"
+        throw StorageError(.foreign, ([head] + problems).joined(separator: "\n  "))
+    }
+
+    private static func problems(ofFormat source: RawConnection) throws -> [String] {
+        guard try source.texts("PRAGMA encoding") != ["UTF-8"] else { return [] }
+        return ["its texts are in UTF-16: load its .dump into a new file"]
+    }
+
+    /// A wrong index would later halt every member.
+    private static func problems(ofRows source: RawConnection) throws -> [String] {
+        if let reason = try SchemaFacts.hiddenName(on: source) { return [reason] }
+        var problems: [String]
+        do {
+            problems = try source.texts("PRAGMA integrity_check(20)").filter { $0 != "ok" }
+        } catch let failure as SQLiteFailure where failure.isRefusal || failure.code & 0xff == SQLITE_CORRUPT {
+            problems = [failure.description]
+        }
+        guard problems.isEmpty else {
+            return problems.map { "PRAGMA integrity_check: " + $0.split(separator: "\n").joined(separator: " ") }
+        }
+        for table in try source.texts(
+            "SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'table' AND NOT wr")
+        {
+            guard let rowID = try source.rowIDName(of: table) else { continue }
+            if try source.run("SELECT max(\(rowID)) FROM \(table.asSQLName)") == .max {
+                problems.append("table \(table): \(StatementRules.largestRowID)")
+            }
+        }
+        return problems
+    }
+}
+
+/// The view of an imported copy. Its files are deleted with their owner, when the view is released.
+private struct ImportedView: SnapshotView {
+    let view: DatabaseView
+    let owner: any Sendable
+
+    func write(to sink: SnapshotSink) throws { try view.write(to: sink) }
+}
 #endif

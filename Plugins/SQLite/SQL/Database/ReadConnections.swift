@@ -1,106 +1,106 @@
 #if SQLite
-    import GRDBSQLite
-    import RaftCore
-    import Synchronization
+import GRDBSQLite
+import RaftCore
+import Synchronization
 
-    /// The read-only connections of a database. Any thread may use this object.
-    ///
-    /// A read never waits for another one: a connection is opened if none is idle. The node runs at most 16 reads at
-    /// once.
-    final class ReadConnections<Connection: DatabaseConnection>: Sendable {
-        private struct State {
-            /// The path of the database; nil while it is closed.
-            var path: String?
-            /// The number of times that the files were replaced or closed.
-            var generation = 0
-            var idle: [Connection] = []
-            var busy: [ObjectIdentifier: Connection] = [:]
-            /// The busy connections that were interrupted to shorten the write-ahead log.
-            var interrupted: Set<ObjectIdentifier> = []
+/// The read-only connections of a database. Any thread may use this object.
+///
+/// A read never waits for another one: a connection is opened if none is idle. The node runs at most 16 reads at
+/// once.
+final class ReadConnections<Connection: DatabaseConnection>: Sendable {
+    private struct State {
+        /// The path of the database; nil while it is closed.
+        var path: String?
+        /// The number of times that the files were replaced or closed.
+        var generation = 0
+        var idle: [Connection] = []
+        var busy: [ObjectIdentifier: Connection] = [:]
+        /// The busy connections that were interrupted to shorten the write-ahead log.
+        var interrupted: Set<ObjectIdentifier> = []
 
-            func openPath() throws -> String {
-                guard let path else { throw StorageError.closed }
-                return path
-            }
-        }
-
-        private let connect: ReplicatedDatabase<Connection>.Connect
-        private let state = Mutex(State())
-
-        init(connect: @escaping ReplicatedDatabase<Connection>.Connect) { self.connect = connect }
-
-        func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value {
-            let (connection, generation) = try state.withLock { state in
-                let connection = try state.idle.popLast() ?? open(try state.openPath())
-                state.busy[ObjectIdentifier(connection)] = connection
-                return (connection, state.generation)
-            }
-            let result = Result { try connection.read(body) }
-            let (isKept, wasInterrupted) = state.withLock { state in
-                state.busy[ObjectIdentifier(connection)] = nil
-                let isKept =
-                    generation == state.generation && state.idle.count < 16
-                    && sqlite3_get_autocommit(connection.handle) != 0
-                if isKept { state.idle.append(connection) }
-                return (isKept, state.interrupted.remove(ObjectIdentifier(connection)) != nil)
-            }
-            if !isKept { connection.close() }
-            if wasInterrupted, case .failure = result {
-                throw StorageError(
-                    .locked,
-                    "the read was interrupted, because the write-ahead log has reached its limit: read less at once")
-            }
-            return try result.get()
-        }
-
-        /// Opens a connection, and all its files: later their names may belong to an installed snapshot.
-        private func open(_ path: String) throws -> Connection {
-            try withStorageErrors(at: path) {
-                let connection = try connect(ScratchFiles.uri(of: path), true)
-                sqlite3_busy_timeout(connection.handle, 1000)
-                do {
-                    try RawConnection(borrowing: connection.handle).setPragmas()
-                    try connection.read { _ in }
-                } catch {
-                    connection.close()
-                    throw error
-                }
-                return connection
-            }
-        }
-
-        /// Makes the statements fail that run now.
-        func interrupt() {
-            state.withLock { state in
-                for connection in state.busy.values { sqlite3_interrupt(connection.handle) }
-                state.interrupted.formUnion(state.busy.keys)
-            }
-        }
-
-        /// Runs `change`, which returns the path of the database, while no read can begin. Running reads finish on the
-        /// old files. If it throws, later reads throw too.
-        func replaceFiles(_ change: () throws -> String) rethrows {
-            try state.withLock { state in
-                Self.retire(&state)
-                state.path = try change()
-            }
-        }
-
-        func close() {
-            state.withLock { state in
-                Self.retire(&state)
-                for connection in state.busy.values { sqlite3_interrupt(connection.handle) }
-            }
-        }
-
-        private static func retire(_ state: inout State) {
-            for connection in state.idle { connection.close() }
-            (state.path, state.idle) = (nil, [])
-            state.generation += 1
+        func openPath() throws -> String {
+            guard let path else { throw StorageError.closed }
+            return path
         }
     }
 
-    extension StorageError {
-        static var closed: Self { StorageError(.io, "the database is not open") }
+    private let connect: ReplicatedDatabase<Connection>.Connect
+    private let state = Mutex(State())
+
+    init(connect: @escaping ReplicatedDatabase<Connection>.Connect) { self.connect = connect }
+
+    func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value {
+        let (connection, generation) = try state.withLock { state in
+            let connection = try state.idle.popLast() ?? open(try state.openPath())
+            state.busy[ObjectIdentifier(connection)] = connection
+            return (connection, state.generation)
+        }
+        let result = Result { try connection.read(body) }
+        let (isKept, wasInterrupted) = state.withLock { state in
+            state.busy[ObjectIdentifier(connection)] = nil
+            let isKept =
+                generation == state.generation && state.idle.count < 16
+                && sqlite3_get_autocommit(connection.handle) != 0
+            if isKept { state.idle.append(connection) }
+            return (isKept, state.interrupted.remove(ObjectIdentifier(connection)) != nil)
+        }
+        if !isKept { connection.close() }
+        if wasInterrupted, case .failure = result {
+            throw StorageError(
+                .locked,
+                "the read was interrupted, because the write-ahead log has reached its limit: read less at once")
+        }
+        return try result.get()
     }
+
+    /// Opens a connection, and all its files: later their names may belong to an installed snapshot.
+    private func open(_ path: String) throws -> Connection {
+        try withStorageErrors(at: path) {
+            let connection = try connect(ScratchFiles.uri(of: path), true)
+            sqlite3_busy_timeout(connection.handle, 1000)
+            do {
+                try RawConnection(borrowing: connection.handle).setPragmas()
+                try connection.read { _ in }
+            } catch {
+                connection.close()
+                throw error
+            }
+            return connection
+        }
+    }
+
+    /// Makes the statements fail that run now.
+    func interrupt() {
+        state.withLock { state in
+            for connection in state.busy.values { sqlite3_interrupt(connection.handle) }
+            state.interrupted.formUnion(state.busy.keys)
+        }
+    }
+
+    /// Runs `change`, which returns the path of the database, while no read can begin. Running reads finish on the
+    /// old files. If it throws, later reads throw too.
+    func replaceFiles(_ change: () throws -> String) rethrows {
+        try state.withLock { state in
+            Self.retire(&state)
+            state.path = try change()
+        }
+    }
+
+    func close() {
+        state.withLock { state in
+            Self.retire(&state)
+            for connection in state.busy.values { sqlite3_interrupt(connection.handle) }
+        }
+    }
+
+    private static func retire(_ state: inout State) {
+        for connection in state.idle { connection.close() }
+        (state.path, state.idle) = (nil, [])
+        state.generation += 1
+    }
+}
+
+extension StorageError {
+    static var closed: Self { StorageError(.io, "the database is not open") }
+}
 #endif

@@ -1,287 +1,287 @@
 #if SQLite
-    import GRDBSQLite
-    public import RaftCore
-    import Synchronization
+import GRDBSQLite
+public import RaftCore
+import Synchronization
 
-    /// An SQLite database that keeps the contract of `StoredStateMachine`. A state machine passes its calls on to it.
+/// An SQLite database that keeps the contract of `StoredStateMachine`. A state machine passes its calls on to it.
+///
+/// `@unchecked Sendable`: any thread may call ``read(_:)``, which uses only `readers`. All other calls come one at
+/// a time, as that contract says.
+@_spi(SQLiteStore)
+public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
+    /// Opens a connection, and gives it the functions that the state machine needs.
     ///
-    /// `@unchecked Sendable`: any thread may call ``read(_:)``, which uses only `readers`. All other calls come one at
-    /// a time, as that contract says.
-    @_spi(SQLiteStore)
-    public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
-        /// Opens a connection, and gives it the functions that the state machine needs.
-        ///
-        /// The database runs statements of its own on it. An authorizer must allow all outside the closures of commands
-        /// and reads. The hooks for commits, rollbacks and the write-ahead log belong to the database.
-        public typealias Connect = @Sendable (_ uri: String, _ isReadOnly: Bool) throws -> Connection
+    /// The database runs statements of its own on it. An authorizer must allow all outside the closures of commands
+    /// and reads. The hooks for commits, rollbacks and the write-ahead log belong to the database.
+    public typealias Connect = @Sendable (_ uri: String, _ isReadOnly: Bool) throws -> Connection
 
-        /// The objects that belong to one database file. An install replaces them.
-        private struct Writing {
-            let connection: Connection
-            let writer: BatchWriter
-            let checkpointer: Checkpointer
-            let views = ViewCounter()
+    /// The objects that belong to one database file. An install replaces them.
+    private struct Writing {
+        let connection: Connection
+        let writer: BatchWriter
+        let checkpointer: Checkpointer
+        let views = ViewCounter()
 
-            func close() {
-                checkpointer.close()
-                writer.close()
-                connection.close()
-            }
-        }
-
-        /// The default size of the write-ahead log at which reads are interrupted, in bytes.
-        public static var defaultLogLimit: Int { 256 << 20 }
-
-        public let path: String
-        private let logLimit: Int
-        let connect: Connect
-        private let readers: ReadConnections<Connection>
-        private var isTemporary = false
-        private var files: DatabaseFiles?
-        private var writing: Writing?
-        /// The reason why an installed database could not be opened; nil if it could.
-        private var installFailure: (any Error)?
-        private var isWaitingForRoom: Bool { (installFailure as? StorageError)?.code == .full }
-
-        /// Creates the object, without touching any file.
-        /// - Parameters:
-        ///   - path: The database file. Other files have names that begin with it.
-        ///   - logLimit: The size of the write-ahead log at which reads are interrupted, in bytes.
-        ///   - connect: Opens a connection.
-        public init(at path: String, logLimit: Int = defaultLogLimit, connect: @escaping Connect) {
-            self.path = path
-            self.logLimit = logLimit
-            self.connect = connect
-            readers = ReadConnections(connect: connect)
-        }
-
-        deinit { close() }
-
-        // MARK: Opening and closing
-
-        /// Opens or creates the database, and returns the framework's records.
-        public func open() throws -> [StateRecord] {
-            guard sqlite3_libversion_number() >= 3_037_000, sqlite3_threadsafe() != 0 else {
-                let version = String(cString: sqlite3_libversion())
-                throw StorageError(
-                    .misuse, "SQLite \(version) cannot be used: install 3.37 or later, built for threads")
-            }
-            // Every SQLite has this function. Without it this member would follow other rules than the others.
-            guard sqliteFunction("sqlite3_db_config", as: UnsafeRawPointer.self) != nil else {
-                throw StorageError(
-                    .misuse, "this program holds SQLite, but does not export its functions: build it with make static")
-            }
-            let files = try DatabaseFiles(locking: path)
-            self.files = files
-            do {
-                if isTemporary { try files.removeDatabase() }
-                try openFiles(files)
-                return try use { try $0.writer.records() }
-            } catch {
-                close()
-                throw error
-            }
-        }
-
-        /// Completes an install if there is one, and opens the writing connection.
-        private func openFiles(_ files: DatabaseFiles) throws {
-            try readers.replaceFiles {
-                try files.prepare()
-                do {
-                    try startWriting(files)
-                } catch let failure as SQLiteFailure {
-                    guard failure.lacksFile else { throw failure.storageError(at: path) }
-                    throw StorageError(.full, "\(path): SQLite cannot create its files; check space and permissions")
-                }
-                return files.path
-            }
-        }
-
-        private func startWriting(_ files: DatabaseFiles) throws {
-            let connection = try connect(ScratchFiles.uri(of: files.path, basedOn: CommandInputs.fileSystem), false)
-            let writer = BatchWriter(
-                connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
-            do {
-                try writer.setUp()
-                try files.syncFolder()
-                let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
-                writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer)
-            } catch {
-                writer.close()
-                connection.close()
-                throw error
-            }
-        }
-
-        /// Returns an empty database beside this one, whose ``close()`` deletes its files.
-        public func makeTemporary() -> ReplicatedDatabase {
-            let temporary = ReplicatedDatabase(at: path + "-temporary", logLimit: logLimit, connect: connect)
-            temporary.isTemporary = true
-            return temporary
-        }
-
-        /// Closes the database, and interrupts its reads and views.
-        public func close() {
-            readers.close()
-            writing?.views.isClosed.store(true, ordering: .relaxed)
-            writing.take()?.close()
-            if isTemporary {
-                try? files?.removeDatabase()
-                try? files?.remove("-lock")
-            }
-            files = nil
-        }
-
-        private func use<Value>(_ body: (Writing) throws -> Value) throws -> Value {
-            if isWaitingForRoom, let files { try finishInstall(files) }
-            guard let writing else { throw installFailure ?? StorageError.closed }
-            return try withStorageErrors(at: path) { try body(writing) }
-        }
-
-        // MARK: Batches
-
-        /// Runs a command in the transaction of the batch, as if it had one of its own. If it throws, it changes
-        /// nothing.
-        /// - Parameters:
-        ///   - index: The command's entry, which seeds `random()` and `randomblob()`.
-        ///   - wallClock: The time since 1970 that `'now'` means. If it is nil, a command that needs it is refused.
-        ///   - checksForeignKeys: If false, foreign keys are off while `body` runs, and the command is refused if it
-        ///     leaves a new violation. All tables with foreign keys are read twice for that.
-        ///   - body: Runs the statements. It throws errors of SQLite as ``SQLiteFailure``.
-        /// - Throws: an error that `apply` must pass on: `CommandRefused` for an error of SQLite that every node gets,
-        ///   `StorageError` for others, `TransactionLost`, or the error of `body`.
-        public func runCommand<Value>(
-            at index: LogIndex, wallClock: Duration?, checksForeignKeys: Bool = true,
-            _ body: (Connection) throws -> Value
-        ) throws -> Value {
-            try run(
-                seed: index.rawValue, wallClock: wallClock, isSetup: false, checksForeignKeys: checksForeignKeys, body)
-        }
-
-        /// Runs a change that is not a command, such as a migration, like a command. It may leave violations of foreign
-        /// keys if these are off.
-        ///
-        /// A later command that throws may undo it, so check after each error whether it must run again.
-        public func runSetup(step: Int, checksForeignKeys: Bool = true, _ body: (Connection) throws -> Void) throws {
-            let seed = ~UInt64(truncatingIfNeeded: step)
-            try run(seed: seed, wallClock: nil, isSetup: true, checksForeignKeys: checksForeignKeys, body)
-        }
-
-        private func run<Value>(
-            seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool,
-            _ body: (Connection) throws -> Value
-        ) throws -> Value {
-            try use { writing in
-                try beginIfNeeded(writing)
-                do {
-                    return try writing.writer.run(
-                        seed: seed, wallClock: wallClock, isSetup: isSetup, checksForeignKeys: checksForeignKeys
-                    ) { try body(writing.connection) }
-                } catch {
-                    writing.connection.forgetSchema()
-                    throw error
-                }
-            }
-        }
-
-        private func beginIfNeeded(_ writing: Writing) throws {
-            guard !writing.writer.isInTransaction else { return }
-            try writing.checkpointer.maintain(
-                pages: writing.writer.loggedPages, hasViews: writing.views.count.load(ordering: .relaxed) > 0,
-                interruptReads: readers.interrupt)
-            try writing.writer.begin()
-        }
-
-        /// Lends out the writing connection for reading. It sees the open transaction, if there is one.
-        /// - Throws: `StorageError` for each ``SQLiteFailure``.
-        public func inspect<Value>(_ body: (Connection) throws -> Value) throws -> Value {
-            try use { try body($0.connection) }
-        }
-
-        public func commit(_ changes: [StateRecord]) throws {
-            try use { writing in
-                if let damage = writing.views.damage.withLock({ $0 }) { throw damage }
-                try beginIfNeeded(writing)
-                try writing.checkpointer.check()
-                try writing.writer.commit(changes)
-            }
-        }
-
-        public func rollback() {
-            writing?.writer.rollback()
-            writing?.connection.forgetSchema()
-        }
-
-        public func sync() throws {
-            try use { writing in
-                try writing.checkpointer.check()
-                try writing.writer.sync()
-            }
-        }
-
-        // MARK: Room
-
-        public func measureDisk() -> DiskSpace? {
-            (try? writing?.writer.usedBytes()).flatMap { files?.measureDisk(usedBytes: $0) }
-        }
-
-        /// Empties the write-ahead log, which keeps its size also after a transaction that was undone.
-        public func releaseSpace() {
-            guard let writing, files?.size(of: "-wal") != 0, writing.views.count.load(ordering: .relaxed) == 0 else {
-                return
-            }
-            writing.checkpointer.truncateLog()
-        }
-
-        // MARK: Reads and snapshots
-
-        /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.
-        public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
-
-        /// Returns a view of the last commit. The write-ahead log grows until it is released.
-        public func snapshot() throws -> any SnapshotView {
-            try use { try DatabaseView(of: files?.path ?? path, countedIn: $0.views) }
-        }
-
-        /// Replaces the database with that of a snapshot. Reads and views that have begun finish on the old files.
-        ///
-        /// The install counts once the new file is complete. If the disk is then too full to open it, later calls try
-        /// that again. After any other error at that point all calls throw, and the next start finds the new state.
-        public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
-            guard let files else { throw StorageError.closed }
-            try files.remove("-part")
-            try SQLiteSnapshot.writeFile(from: source, at: files.partPath) { connection in
-                try connection.execute("DELETE FROM _raft")
-                try RecordTable.store(records, in: connection)
-            }
-            try files.acceptPart()
-            // It is closed last: SQLite then sees that its file is gone, and makes no checkpoint.
-            let old = writing.take()
-            defer { old?.close() }
-            old?.checkpointer.wait()
-            do { try finishInstall(files) } catch { if !isWaitingForRoom { throw error } }
-        }
-
-        private func finishInstall(_ files: DatabaseFiles) throws {
-            do {
-                try openFiles(files)
-                installFailure = nil
-            } catch {
-                installFailure = error
-                throw error
-            }
-        }
-
-        /// The sizes of the files, and the version of SQLite.
-        public var metrics: [StateMachineMetric] {
-            func size(_ suffix: String) -> Double { Double(files?.size(of: suffix) ?? 0) }
-            return [
-                StateMachineMetric("sqlite_database_bytes", size(""), meaning: "The size of the database file."),
-                StateMachineMetric("sqlite_wal_bytes", size("-wal"), meaning: "The size of SQLite's write-ahead log."),
-                StateMachineMetric(
-                    "sqlite_version", Double(sqlite3_libversion_number()),
-                    meaning: "The version of SQLite, such as 3040001 for 3.40.1."),
-            ]
+        func close() {
+            checkpointer.close()
+            writer.close()
+            connection.close()
         }
     }
+
+    /// The default size of the write-ahead log at which reads are interrupted, in bytes.
+    public static var defaultLogLimit: Int { 256 << 20 }
+
+    public let path: String
+    private let logLimit: Int
+    let connect: Connect
+    private let readers: ReadConnections<Connection>
+    private var isTemporary = false
+    private var files: DatabaseFiles?
+    private var writing: Writing?
+    /// The reason why an installed database could not be opened; nil if it could.
+    private var installFailure: (any Error)?
+    private var isWaitingForRoom: Bool { (installFailure as? StorageError)?.code == .full }
+
+    /// Creates the object, without touching any file.
+    /// - Parameters:
+    ///   - path: The database file. Other files have names that begin with it.
+    ///   - logLimit: The size of the write-ahead log at which reads are interrupted, in bytes.
+    ///   - connect: Opens a connection.
+    public init(at path: String, logLimit: Int = defaultLogLimit, connect: @escaping Connect) {
+        self.path = path
+        self.logLimit = logLimit
+        self.connect = connect
+        readers = ReadConnections(connect: connect)
+    }
+
+    deinit { close() }
+
+    // MARK: Opening and closing
+
+    /// Opens or creates the database, and returns the framework's records.
+    public func open() throws -> [StateRecord] {
+        guard sqlite3_libversion_number() >= 3_037_000, sqlite3_threadsafe() != 0 else {
+            let version = String(cString: sqlite3_libversion())
+            throw StorageError(
+                .misuse, "SQLite \(version) cannot be used: install 3.37 or later, built for threads")
+        }
+        // Every SQLite has this function. Without it this member would follow other rules than the others.
+        guard sqliteFunction("sqlite3_db_config", as: UnsafeRawPointer.self) != nil else {
+            throw StorageError(
+                .misuse, "this program holds SQLite, but does not export its functions: build it with make static")
+        }
+        let files = try DatabaseFiles(locking: path)
+        self.files = files
+        do {
+            if isTemporary { try files.removeDatabase() }
+            try openFiles(files)
+            return try use { try $0.writer.records() }
+        } catch {
+            close()
+            throw error
+        }
+    }
+
+    /// Completes an install if there is one, and opens the writing connection.
+    private func openFiles(_ files: DatabaseFiles) throws {
+        try readers.replaceFiles {
+            try files.prepare()
+            do {
+                try startWriting(files)
+            } catch let failure as SQLiteFailure {
+                guard failure.lacksFile else { throw failure.storageError(at: path) }
+                throw StorageError(.full, "\(path): SQLite cannot create its files; check space and permissions")
+            }
+            return files.path
+        }
+    }
+
+    private func startWriting(_ files: DatabaseFiles) throws {
+        let connection = try connect(ScratchFiles.uri(of: files.path, basedOn: CommandInputs.fileSystem), false)
+        let writer = BatchWriter(
+            connection.handle, at: path, mayDeferForeignKeys: Connection.mayDeferForeignKeys)
+        do {
+            try writer.setUp()
+            try files.syncFolder()
+            let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
+            writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer)
+        } catch {
+            writer.close()
+            connection.close()
+            throw error
+        }
+    }
+
+    /// Returns an empty database beside this one, whose ``close()`` deletes its files.
+    public func makeTemporary() -> ReplicatedDatabase {
+        let temporary = ReplicatedDatabase(at: path + "-temporary", logLimit: logLimit, connect: connect)
+        temporary.isTemporary = true
+        return temporary
+    }
+
+    /// Closes the database, and interrupts its reads and views.
+    public func close() {
+        readers.close()
+        writing?.views.isClosed.store(true, ordering: .relaxed)
+        writing.take()?.close()
+        if isTemporary {
+            try? files?.removeDatabase()
+            try? files?.remove("-lock")
+        }
+        files = nil
+    }
+
+    private func use<Value>(_ body: (Writing) throws -> Value) throws -> Value {
+        if isWaitingForRoom, let files { try finishInstall(files) }
+        guard let writing else { throw installFailure ?? StorageError.closed }
+        return try withStorageErrors(at: path) { try body(writing) }
+    }
+
+    // MARK: Batches
+
+    /// Runs a command in the transaction of the batch, as if it had one of its own. If it throws, it changes
+    /// nothing.
+    /// - Parameters:
+    ///   - index: The command's entry, which seeds `random()` and `randomblob()`.
+    ///   - wallClock: The time since 1970 that `'now'` means. If it is nil, a command that needs it is refused.
+    ///   - checksForeignKeys: If false, foreign keys are off while `body` runs, and the command is refused if it
+    ///     leaves a new violation. All tables with foreign keys are read twice for that.
+    ///   - body: Runs the statements. It throws errors of SQLite as ``SQLiteFailure``.
+    /// - Throws: an error that `apply` must pass on: `CommandRefused` for an error of SQLite that every node gets,
+    ///   `StorageError` for others, `TransactionLost`, or the error of `body`.
+    public func runCommand<Value>(
+        at index: LogIndex, wallClock: Duration?, checksForeignKeys: Bool = true,
+        _ body: (Connection) throws -> Value
+    ) throws -> Value {
+        try run(
+            seed: index.rawValue, wallClock: wallClock, isSetup: false, checksForeignKeys: checksForeignKeys, body)
+    }
+
+    /// Runs a change that is not a command, such as a migration, like a command. It may leave violations of foreign
+    /// keys if these are off.
+    ///
+    /// A later command that throws may undo it, so check after each error whether it must run again.
+    public func runSetup(step: Int, checksForeignKeys: Bool = true, _ body: (Connection) throws -> Void) throws {
+        let seed = ~UInt64(truncatingIfNeeded: step)
+        try run(seed: seed, wallClock: nil, isSetup: true, checksForeignKeys: checksForeignKeys, body)
+    }
+
+    private func run<Value>(
+        seed: UInt64, wallClock: Duration?, isSetup: Bool, checksForeignKeys: Bool,
+        _ body: (Connection) throws -> Value
+    ) throws -> Value {
+        try use { writing in
+            try beginIfNeeded(writing)
+            do {
+                return try writing.writer.run(
+                    seed: seed, wallClock: wallClock, isSetup: isSetup, checksForeignKeys: checksForeignKeys
+                ) { try body(writing.connection) }
+            } catch {
+                writing.connection.forgetSchema()
+                throw error
+            }
+        }
+    }
+
+    private func beginIfNeeded(_ writing: Writing) throws {
+        guard !writing.writer.isInTransaction else { return }
+        try writing.checkpointer.maintain(
+            pages: writing.writer.loggedPages, hasViews: writing.views.count.load(ordering: .relaxed) > 0,
+            interruptReads: readers.interrupt)
+        try writing.writer.begin()
+    }
+
+    /// Lends out the writing connection for reading. It sees the open transaction, if there is one.
+    /// - Throws: `StorageError` for each ``SQLiteFailure``.
+    public func inspect<Value>(_ body: (Connection) throws -> Value) throws -> Value {
+        try use { try body($0.connection) }
+    }
+
+    public func commit(_ changes: [StateRecord]) throws {
+        try use { writing in
+            if let damage = writing.views.damage.withLock({ $0 }) { throw damage }
+            try beginIfNeeded(writing)
+            try writing.checkpointer.check()
+            try writing.writer.commit(changes)
+        }
+    }
+
+    public func rollback() {
+        writing?.writer.rollback()
+        writing?.connection.forgetSchema()
+    }
+
+    public func sync() throws {
+        try use { writing in
+            try writing.checkpointer.check()
+            try writing.writer.sync()
+        }
+    }
+
+    // MARK: Room
+
+    public func measureDisk() -> DiskSpace? {
+        (try? writing?.writer.usedBytes()).flatMap { files?.measureDisk(usedBytes: $0) }
+    }
+
+    /// Empties the write-ahead log, which keeps its size also after a transaction that was undone.
+    public func releaseSpace() {
+        guard let writing, files?.size(of: "-wal") != 0, writing.views.count.load(ordering: .relaxed) == 0 else {
+            return
+        }
+        writing.checkpointer.truncateLog()
+    }
+
+    // MARK: Reads and snapshots
+
+    /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.
+    public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
+
+    /// Returns a view of the last commit. The write-ahead log grows until it is released.
+    public func snapshot() throws -> any SnapshotView {
+        try use { try DatabaseView(of: files?.path ?? path, countedIn: $0.views) }
+    }
+
+    /// Replaces the database with that of a snapshot. Reads and views that have begun finish on the old files.
+    ///
+    /// The install counts once the new file is complete. If the disk is then too full to open it, later calls try
+    /// that again. After any other error at that point all calls throw, and the next start finds the new state.
+    public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
+        guard let files else { throw StorageError.closed }
+        try files.remove("-part")
+        try SQLiteSnapshot.writeFile(from: source, at: files.partPath) { connection in
+            try connection.execute("DELETE FROM _raft")
+            try RecordTable.store(records, in: connection)
+        }
+        try files.acceptPart()
+        // It is closed last: SQLite then sees that its file is gone, and makes no checkpoint.
+        let old = writing.take()
+        defer { old?.close() }
+        old?.checkpointer.wait()
+        do { try finishInstall(files) } catch { if !isWaitingForRoom { throw error } }
+    }
+
+    private func finishInstall(_ files: DatabaseFiles) throws {
+        do {
+            try openFiles(files)
+            installFailure = nil
+        } catch {
+            installFailure = error
+            throw error
+        }
+    }
+
+    /// The sizes of the files, and the version of SQLite.
+    public var metrics: [StateMachineMetric] {
+        func size(_ suffix: String) -> Double { Double(files?.size(of: suffix) ?? 0) }
+        return [
+            StateMachineMetric("sqlite_database_bytes", size(""), meaning: "The size of the database file."),
+            StateMachineMetric("sqlite_wal_bytes", size("-wal"), meaning: "The size of SQLite's write-ahead log."),
+            StateMachineMetric(
+                "sqlite_version", Double(sqlite3_libversion_number()),
+                meaning: "The version of SQLite, such as 3040001 for 3.40.1."),
+        ]
+    }
+}
 #endif

@@ -1,91 +1,91 @@
 #if SQLite
-    import GRDBSQLite
-    import Glibc
-    import RaftCore
+import GRDBSQLite
+import Glibc
+import RaftCore
 
-    /// An error that SQLite has returned.
-    @_spi(SQLiteStore)
-    public struct SQLiteFailure: Error, CustomStringConvertible {
-        /// The extended result code.
-        public let code: Int32
-        /// SQLite's message.
-        public let description: String
-        /// The `errno` behind an I/O error; otherwise 0.
-        private let systemCode: Int32
+/// An error that SQLite has returned.
+@_spi(SQLiteStore)
+public struct SQLiteFailure: Error, CustomStringConvertible {
+    /// The extended result code.
+    public let code: Int32
+    /// SQLite's message.
+    public let description: String
+    /// The `errno` behind an I/O error; otherwise 0.
+    private let systemCode: Int32
 
-        /// Creates an error that `connection` has just returned.
-        public init(code: Int32, message: String, of connection: OpaquePointer?) {
-            self.code = code
-            description = message
-            let isFromSystem = code & 0xff == SQLITE_IOERR || code & 0xff == SQLITE_CANTOPEN
-            systemCode = isFromSystem ? sqlite3_system_errno(connection) : 0
-        }
-
-        /// Creates the last error of `connection`.
-        public init(lastOf connection: OpaquePointer?) {
-            let message = String(cString: sqlite3_errmsg(connection))
-            self.init(code: sqlite3_extended_errcode(connection), message: message, of: connection)
-        }
-
-        /// Whether the error depends only on the statement and the state, so that every node gets it (rule C7).
-        public var isRefusal: Bool {
-            [SQLITE_ERROR, SQLITE_CONSTRAINT, SQLITE_MISMATCH, SQLITE_TOOBIG, SQLITE_RANGE, SQLITE_AUTH]
-                .contains(code & 0xff) || isFromVirtualTable
-        }
-
-        /// Whether a virtual table has refused a statement: a write during a read of the same table, or a row that does
-        /// not match the index of FTS5. These codes would otherwise mean a lock or a damaged file.
-        private var isFromVirtualTable: Bool {
-            [SQLITE_ABORT, SQLITE_LOCKED | 2 << 8, SQLITE_CORRUPT | 1 << 8].contains(code)
-        }
-
-        /// Whether the error comes from this node's disk or memory.
-        var isLocal: Bool {
-            [SQLITE_FULL, SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_NOMEM, SQLITE_CORRUPT, SQLITE_BUSY].contains(
-                code & 0xff) && !isFromVirtualTable
-        }
-
-        /// Whether SQLite could not open a file, and has lost the cause: it tries to read a file that it could not
-        /// create.
-        var lacksFile: Bool { code & 0xff == SQLITE_CANTOPEN && systemCode == ENOENT }
-
-        /// Returns the error for the node.
-        /// - Parameter isOfCommand: Whether a command has failed. A bug of SQLite then makes every member find damage.
-        func storageError(at path: String, isOfCommand: Bool = false) -> StorageError {
-            let cause = systemCode == 0 ? "" : " (\(String(cString: strerror(systemCode))))"
-            let (kind, advice): (StorageError.Code, String) =
-                switch code & 0xff {
-                case _ where isDiskFull: (.full, "; free some space")
-                case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; end other programs that use it")
-                case SQLITE_CORRUPT where isOfCommand:
-                    (.damaged, "; keep it until raftctl status shows whether other members fail too")
-                case SQLITE_CORRUPT, SQLITE_NOTADB:
-                    (.damaged, "; move it away, and the node gets a copy from the leader")
-                default: (.io, "")
-                }
-            return StorageError(kind, "\(path): \(description)\(cause)\(advice)")
-        }
-
-        /// SQLite reports only some writes to a full disk as `SQLITE_FULL`. A failed sync never counts: it is final
-        /// (rule D2).
-        private var isDiskFull: Bool {
-            let failedSyncs = [SQLITE_IOERR | 4 << 8, SQLITE_IOERR | 5 << 8]
-            return code & 0xff == SQLITE_FULL || (StorageError.meansFull(systemCode) && !failedSyncs.contains(code))
-        }
+    /// Creates an error that `connection` has just returned.
+    public init(code: Int32, message: String, of connection: OpaquePointer?) {
+        self.code = code
+        description = message
+        let isFromSystem = code & 0xff == SQLITE_IOERR || code & 0xff == SQLITE_CANTOPEN
+        systemCode = isFromSystem ? sqlite3_system_errno(connection) : 0
     }
 
-    extension StorageError {
-        /// Creates the error for a system call that has just failed.
-        init(cannot action: String, _ path: String, code: Int32 = errno) {
-            let isFull = Self.meansFull(code) && action != "sync"
-            self.init(isFull ? .full : .io, "cannot \(action) \(path): \(String(cString: strerror(code)))")
-        }
-
-        fileprivate static func meansFull(_ code: Int32) -> Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }
+    /// Creates the last error of `connection`.
+    public init(lastOf connection: OpaquePointer?) {
+        let message = String(cString: sqlite3_errmsg(connection))
+        self.init(code: sqlite3_extended_errcode(connection), message: message, of: connection)
     }
 
-    /// Runs `body`, and turns each `SQLiteFailure` into a `StorageError`.
-    func withStorageErrors<Value>(at path: String, _ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch let failure as SQLiteFailure { throw failure.storageError(at: path) }
+    /// Whether the error depends only on the statement and the state, so that every node gets it (rule C7).
+    public var isRefusal: Bool {
+        [SQLITE_ERROR, SQLITE_CONSTRAINT, SQLITE_MISMATCH, SQLITE_TOOBIG, SQLITE_RANGE, SQLITE_AUTH]
+            .contains(code & 0xff) || isFromVirtualTable
     }
+
+    /// Whether a virtual table has refused a statement: a write during a read of the same table, or a row that does
+    /// not match the index of FTS5. These codes would otherwise mean a lock or a damaged file.
+    private var isFromVirtualTable: Bool {
+        [SQLITE_ABORT, SQLITE_LOCKED | 2 << 8, SQLITE_CORRUPT | 1 << 8].contains(code)
+    }
+
+    /// Whether the error comes from this node's disk or memory.
+    var isLocal: Bool {
+        [SQLITE_FULL, SQLITE_IOERR, SQLITE_CANTOPEN, SQLITE_NOMEM, SQLITE_CORRUPT, SQLITE_BUSY].contains(
+            code & 0xff) && !isFromVirtualTable
+    }
+
+    /// Whether SQLite could not open a file, and has lost the cause: it tries to read a file that it could not
+    /// create.
+    var lacksFile: Bool { code & 0xff == SQLITE_CANTOPEN && systemCode == ENOENT }
+
+    /// Returns the error for the node.
+    /// - Parameter isOfCommand: Whether a command has failed. A bug of SQLite then makes every member find damage.
+    func storageError(at path: String, isOfCommand: Bool = false) -> StorageError {
+        let cause = systemCode == 0 ? "" : " (\(String(cString: strerror(systemCode))))"
+        let (kind, advice): (StorageError.Code, String) =
+            switch code & 0xff {
+            case _ where isDiskFull: (.full, "; free some space")
+            case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; end other programs that use it")
+            case SQLITE_CORRUPT where isOfCommand:
+                (.damaged, "; keep it until raftctl status shows whether other members fail too")
+            case SQLITE_CORRUPT, SQLITE_NOTADB:
+                (.damaged, "; move it away, and the node gets a copy from the leader")
+            default: (.io, "")
+            }
+        return StorageError(kind, "\(path): \(description)\(cause)\(advice)")
+    }
+
+    /// SQLite reports only some writes to a full disk as `SQLITE_FULL`. A failed sync never counts: it is final
+    /// (rule D2).
+    private var isDiskFull: Bool {
+        let failedSyncs = [SQLITE_IOERR | 4 << 8, SQLITE_IOERR | 5 << 8]
+        return code & 0xff == SQLITE_FULL || (StorageError.meansFull(systemCode) && !failedSyncs.contains(code))
+    }
+}
+
+extension StorageError {
+    /// Creates the error for a system call that has just failed.
+    init(cannot action: String, _ path: String, code: Int32 = errno) {
+        let isFull = Self.meansFull(code) && action != "sync"
+        self.init(isFull ? .full : .io, "cannot \(action) \(path): \(String(cString: strerror(code)))")
+    }
+
+    fileprivate static func meansFull(_ code: Int32) -> Bool { code == ENOSPC || code == EDQUOT || code == EFBIG }
+}
+
+/// Runs `body`, and turns each `SQLiteFailure` into a `StorageError`.
+func withStorageErrors<Value>(at path: String, _ body: () throws -> Value) throws -> Value {
+    do { return try body() } catch let failure as SQLiteFailure { throw failure.storageError(at: path) }
+}
 #endif

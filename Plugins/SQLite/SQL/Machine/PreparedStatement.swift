@@ -1,99 +1,99 @@
 #if SQLite
-    import GRDBSQLite
+import GRDBSQLite
 
-    /// A compiled statement of a client.
-    final class PreparedStatement {
-        let handle: OpaquePointer
-        /// The name of each parameter, with its first character; nil for a positional one.
-        private let parameters: [String?]
+/// A compiled statement of a client.
+final class PreparedStatement {
+    let handle: OpaquePointer
+    /// The name of each parameter, with its first character; nil for a positional one.
+    private let parameters: [String?]
 
-        init(_ handle: OpaquePointer) {
-            self.handle = handle
-            parameters = (0..<sqlite3_bind_parameter_count(handle)).map { position in
-                sqlite3_bind_parameter_name(handle, position + 1).map { String(cString: $0) }
-                    .flatMap { $0.hasPrefix("?") ? nil : $0 }
-            }
-        }
-
-        deinit { sqlite3_finalize(handle) }
-
-        /// The steps since the last reset, with those of triggers.
-        var steps: Int { Int(UInt32(bitPattern: sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 0))) }
-
-        /// The memory of the compiled program. A short text can have a large one, through views and triggers.
-        var bytes: Int { Int(UInt32(bitPattern: sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_MEMUSED, 0))) }
-
-        var columns: [String] {
-            (0..<sqlite3_column_count(handle)).map { sqlite3_column_name(handle, $0).map { String(cString: $0) } ?? "" }
-        }
-
-        /// Makes the statement like a new one. SQLite calls the progress handler by the count of steps.
-        func reset() {
-            sqlite3_reset(handle)
-            sqlite3_clear_bindings(handle)
-            sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1)
-        }
-
-        /// Binds all parameters, and removes the values that it uses from `positional`.
-        /// - Returns: False if SQLite has failed.
-        func bind(_ positional: inout ArraySlice<SQLValue>, _ named: [String: SQLValue]) throws(SQLError) -> Bool {
-            // `SQLITE_TRANSIENT`, a macro that Swift does not import.
-            let copy = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
-            for (position, name) in zip(Int32(1)..., parameters) {
-                let value =
-                    if let name { named[String(name.unicodeScalars.dropFirst())] } else { positional.popFirst() }
-                let code =
-                    switch value {
-                    case nil: throw SQLError(.invalid, "the parameter \(name ?? "?\(position)") has no value")
-                    case .null: SQLITE_OK
-                    case .integer(let number): sqlite3_bind_int64(handle, position, number)
-                    case .real(let number): sqlite3_bind_double(handle, position, number)
-                    case .text(let text):
-                        sqlite3_bind_text(handle, position, text, Int32(clamping: text.utf8.count), copy)
-                    case .blob([]): sqlite3_bind_zeroblob(handle, position, 0)
-                    case .blob(let bytes): sqlite3_bind_blob64(handle, position, bytes, UInt64(bytes.count), copy)
-                    }
-                guard code == SQLITE_OK else { return false }
-            }
-            return true
-        }
-
-        /// Returns a value of the present row, with the size of a text or a blob; nil if SQLite has no memory for it.
-        func value(at column: Int32) -> (SQLValue, bytes: Int)? {
-            let type = sqlite3_column_type(handle, column)
-            switch type {
-            case SQLITE_NULL: return (.null, 0)
-            case SQLITE_INTEGER: return (.integer(sqlite3_column_int64(handle, column)), 0)
-            case SQLITE_FLOAT: return (.real(sqlite3_column_double(handle, column)), 0)
-            default:
-                let start = sqlite3_column_blob(handle, column)
-                if start == nil, sqlite3_errcode(sqlite3_db_handle(handle)) == SQLITE_NOMEM { return nil }
-                let count = start == nil ? 0 : Int(sqlite3_column_bytes(handle, column))
-                let bytes = UnsafeRawBufferPointer(start: start, count: count)
-                return (
-                    type == SQLITE_TEXT ? .text(String(decoding: bytes, as: UTF8.self)) : .blob([UInt8](bytes)), count
-                )
-            }
+    init(_ handle: OpaquePointer) {
+        self.handle = handle
+        parameters = (0..<sqlite3_bind_parameter_count(handle)).map { position in
+            sqlite3_bind_parameter_name(handle, position + 1).map { String(cString: $0) }
+                .flatMap { $0.hasPrefix("?") ? nil : $0 }
         }
     }
 
-    /// The statements that were used lately, by their text. It holds up to 256 texts of up to 4 KiB, in 1 MiB.
-    struct StatementCache {
-        private var statements: [String: (sql: String, statement: PreparedStatement)] = [:]
-        private var bytes = 0
+    deinit { sqlite3_finalize(handle) }
 
-        subscript(sql: String) -> PreparedStatement? {
-            get {
-                // Strings with different bytes can be equal in Swift, but not in SQLite.
-                guard sql.utf8.count <= 4096, let found = statements[sql] else { return nil }
-                return found.sql.utf8.elementsEqual(sql.utf8) ? found.statement : nil
-            }
-            set {
-                guard sql.utf8.count <= 4096, let added = newValue?.bytes, added <= 128 << 10 else { return }
-                if statements.count == 256 || bytes + added > 1 << 20 { self = StatementCache() }
-                bytes += added
-                statements[sql] = newValue.map { (sql, $0) }
-            }
+    /// The steps since the last reset, with those of triggers.
+    var steps: Int { Int(UInt32(bitPattern: sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 0))) }
+
+    /// The memory of the compiled program. A short text can have a large one, through views and triggers.
+    var bytes: Int { Int(UInt32(bitPattern: sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_MEMUSED, 0))) }
+
+    var columns: [String] {
+        (0..<sqlite3_column_count(handle)).map { sqlite3_column_name(handle, $0).map { String(cString: $0) } ?? "" }
+    }
+
+    /// Makes the statement like a new one. SQLite calls the progress handler by the count of steps.
+    func reset() {
+        sqlite3_reset(handle)
+        sqlite3_clear_bindings(handle)
+        sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1)
+    }
+
+    /// Binds all parameters, and removes the values that it uses from `positional`.
+    /// - Returns: False if SQLite has failed.
+    func bind(_ positional: inout ArraySlice<SQLValue>, _ named: [String: SQLValue]) throws(SQLError) -> Bool {
+        // `SQLITE_TRANSIENT`, a macro that Swift does not import.
+        let copy = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
+        for (position, name) in zip(Int32(1)..., parameters) {
+            let value =
+                if let name { named[String(name.unicodeScalars.dropFirst())] } else { positional.popFirst() }
+            let code =
+                switch value {
+                case nil: throw SQLError(.invalid, "the parameter \(name ?? "?\(position)") has no value")
+                case .null: SQLITE_OK
+                case .integer(let number): sqlite3_bind_int64(handle, position, number)
+                case .real(let number): sqlite3_bind_double(handle, position, number)
+                case .text(let text):
+                    sqlite3_bind_text(handle, position, text, Int32(clamping: text.utf8.count), copy)
+                case .blob([]): sqlite3_bind_zeroblob(handle, position, 0)
+                case .blob(let bytes): sqlite3_bind_blob64(handle, position, bytes, UInt64(bytes.count), copy)
+                }
+            guard code == SQLITE_OK else { return false }
+        }
+        return true
+    }
+
+    /// Returns a value of the present row, with the size of a text or a blob; nil if SQLite has no memory for it.
+    func value(at column: Int32) -> (SQLValue, bytes: Int)? {
+        let type = sqlite3_column_type(handle, column)
+        switch type {
+        case SQLITE_NULL: return (.null, 0)
+        case SQLITE_INTEGER: return (.integer(sqlite3_column_int64(handle, column)), 0)
+        case SQLITE_FLOAT: return (.real(sqlite3_column_double(handle, column)), 0)
+        default:
+            let start = sqlite3_column_blob(handle, column)
+            if start == nil, sqlite3_errcode(sqlite3_db_handle(handle)) == SQLITE_NOMEM { return nil }
+            let count = start == nil ? 0 : Int(sqlite3_column_bytes(handle, column))
+            let bytes = UnsafeRawBufferPointer(start: start, count: count)
+            return (
+                type == SQLITE_TEXT ? .text(String(decoding: bytes, as: UTF8.self)) : .blob([UInt8](bytes)), count
+            )
         }
     }
+}
+
+/// The statements that were used lately, by their text. It holds up to 256 texts of up to 4 KiB, in 1 MiB.
+struct StatementCache {
+    private var statements: [String: (sql: String, statement: PreparedStatement)] = [:]
+    private var bytes = 0
+
+    subscript(sql: String) -> PreparedStatement? {
+        get {
+            // Strings with different bytes can be equal in Swift, but not in SQLite.
+            guard sql.utf8.count <= 4096, let found = statements[sql] else { return nil }
+            return found.sql.utf8.elementsEqual(sql.utf8) ? found.statement : nil
+        }
+        set {
+            guard sql.utf8.count <= 4096, let added = newValue?.bytes, added <= 128 << 10 else { return }
+            if statements.count == 256 || bytes + added > 1 << 20 { self = StatementCache() }
+            bytes += added
+            statements[sql] = newValue.map { (sql, $0) }
+        }
+    }
+}
 #endif

@@ -1,599 +1,599 @@
 #if SQLite
-    import GRDBSQLite
-    import Glibc
-    import RaftCore
+import GRDBSQLite
+import Glibc
+import RaftCore
 
-    /// A connection that runs the statements of clients, within the ``StatementRules`` and the ``Limits``.
-    ///
-    /// `@unchecked Sendable`: its owner lends it to one thread at a time.
-    final class SQLConnection: DatabaseConnection, @unchecked Sendable {
-        /// The bounds of one call. Those of commands decide outcomes, so they are not settings.
-        struct Limits {
-            /// The steps of SQLite's bytecode in a command. Time would differ between members.
-            var commandSteps: Int32 = 100_000_000
-            /// The size of a command's results. Client sessions keep them, to answer retries.
-            var commandBytes = 256 << 10
-            /// The size of the rows that a command inserts or updates.
-            var writtenBytes = 1 << 30
-            var queryBytes = 16 << 20
-            var queryTime = Duration.seconds(30)
-            /// The memory of all connections at which allocations fail. Queries are ended at half of it.
-            var memory: Int64?
-            /// The size of a text, a blob or a row.
-            var valueBytes: Int32 = 4 << 20
+/// A connection that runs the statements of clients, within the ``StatementRules`` and the ``Limits``.
+///
+/// `@unchecked Sendable`: its owner lends it to one thread at a time.
+final class SQLConnection: DatabaseConnection, @unchecked Sendable {
+    /// The bounds of one call. Those of commands decide outcomes, so they are not settings.
+    struct Limits {
+        /// The steps of SQLite's bytecode in a command. Time would differ between members.
+        var commandSteps: Int32 = 100_000_000
+        /// The size of a command's results. Client sessions keep them, to answer retries.
+        var commandBytes = 256 << 10
+        /// The size of the rows that a command inserts or updates.
+        var writtenBytes = 1 << 30
+        var queryBytes = 16 << 20
+        var queryTime = Duration.seconds(30)
+        /// The memory of all connections at which allocations fail. Queries are ended at half of it.
+        var memory: Int64?
+        /// The size of a text, a blob or a row.
+        var valueBytes: Int32 = 4 << 20
+    }
+
+    /// The call that is running.
+    private struct Call {
+        var findings = StatementRules.Findings()
+        var frame = Frame()
+        /// The factor by which the command has raised its limits of steps and written bytes.
+        var limitFactor = 1
+        var steps = 0
+        var resultBytes = 0
+        var writtenBytes = 0
+        var statements = 0
+        /// The calls of the progress handler; for a command, those during the present statement.
+        var progressCalls = 0
+        /// Whether a statement has stored a schema that SQLite cannot read.
+        var brokeSchema = false
+        var wasInterrupted = false
+        var deadline: ContinuousClock.Instant?
+    }
+
+    let raw: RawConnection
+    private let rules: StatementRules
+    private let limits: Limits
+    private let writtenRows: WrittenRows
+    private var cache = StatementCache()
+    private var expansion = Expansion()
+    private let stack = DeepStack()
+    /// The virtual tables from before the statement that runs.
+    private var virtualTables = VirtualTables()
+    private var knowsVirtualTables = false
+    /// The version of the schema at the last read.
+    private var schemaVersion: Int64?
+    /// The virtual tables that were removed from the connection.
+    private var droppedModules: [String] = []
+    private var call = Call()
+    /// Whether a statement of a client runs. All others come from the framework, and are allowed.
+    private var isGuarding = false
+
+    init(_ uri: String, isReadOnly: Bool, limits: Limits) throws {
+        raw = try RawConnection(uri, isReadOnly: isReadOnly)
+        rules = StatementRules(isQuery: isReadOnly)
+        self.limits = limits
+        writtenRows = try WrittenRows()
+        sqlite3_busy_timeout(handle, 1000)
+        sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 32766)
+        // One match is one step, and its time is the product of the lengths of the text and the pattern.
+        sqlite3_limit(handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 500)
+        try dropModules()
+        if !isReadOnly { try prepareForCommands() }
+        sqlite3_set_authorizer(
+            handle,
+            { connection, code, first, second, schema, _ in
+                let connection = hooked(connection)
+                guard connection.isGuarding else { return SQLITE_OK }
+                let action = StatementRules.Action(
+                    code: code, first: first.map { String(cString: $0) } ?? "",
+                    second: second.map { String(cString: $0) },
+                    isOnMain: schema.map { sqlite3_stricmp($0, "main") == 0 } ?? true)
+                return connection.rules.authorize(
+                    action, among: connection.virtualTables, &connection.call.findings)
+            }, pointer)
+    }
+
+    static var mayDeferForeignKeys: Bool { false }
+    var handle: OpaquePointer { raw.handle }
+    func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
+        try raw.read { _ in
+            // SQLite would compile a cached statement again, with views that `expansion` has not seen.
+            let version = try raw.run("PRAGMA schema_version")
+            if version != schemaVersion { forgetSchema() }
+            schemaVersion = version
+            return try body(self)
         }
+    }
 
-        /// The call that is running.
-        private struct Call {
-            var findings = StatementRules.Findings()
-            var frame = Frame()
-            /// The factor by which the command has raised its limits of steps and written bytes.
-            var limitFactor = 1
-            var steps = 0
-            var resultBytes = 0
-            var writtenBytes = 0
-            var statements = 0
-            /// The calls of the progress handler; for a command, those during the present statement.
-            var progressCalls = 0
-            /// Whether a statement has stored a schema that SQLite cannot read.
-            var brokeSchema = false
-            var wasInterrupted = false
-            var deadline: ContinuousClock.Instant?
+    func forgetSchema() {
+        cache = StatementCache()
+        expansion = Expansion()
+        knowsVirtualTables = false
+    }
+
+    private func loadVirtualTables() throws {
+        guard !knowsVirtualTables else { return }
+        virtualTables = try VirtualTables(on: raw)
+        knowsVirtualTables = true
+    }
+
+    func close() {
+        forgetSchema()
+        raw.close()
+    }
+
+    private var pointer: UnsafeMutableRawPointer { Unmanaged.passUnretained(self).toOpaque() }
+
+    // MARK: Setting up
+
+    private func dropModules() throws {
+        droppedModules = try raw.withStatement("PRAGMA module_list") { rows in
+            var names: [String] = []
+            while try rows.step() { names.append(rows.text(at: 0)) }
+            return names.filter { !(SchemaFacts.jsonTables + VirtualTables.modules).contains($0) }
         }
+        for name in droppedModules { sqlite3_create_module(handle, name, nil, nil) }
+    }
 
-        let raw: RawConnection
-        private let rules: StatementRules
-        private let limits: Limits
-        private let writtenRows: WrittenRows
-        private var cache = StatementCache()
-        private var expansion = Expansion()
-        private let stack = DeepStack()
-        /// The virtual tables from before the statement that runs.
-        private var virtualTables = VirtualTables()
-        private var knowsVirtualTables = false
-        /// The version of the schema at the last read.
-        private var schemaVersion: Int64?
-        /// The virtual tables that were removed from the connection.
-        private var droppedModules: [String] = []
-        private var call = Call()
-        /// Whether a statement of a client runs. All others come from the framework, and are allowed.
-        private var isGuarding = false
-
-        init(_ uri: String, isReadOnly: Bool, limits: Limits) throws {
-            raw = try RawConnection(uri, isReadOnly: isReadOnly)
-            rules = StatementRules(isQuery: isReadOnly)
-            self.limits = limits
-            writtenRows = try WrittenRows()
-            sqlite3_busy_timeout(handle, 1000)
-            sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 32766)
-            // One match is one step, and its time is the product of the lengths of the text and the pattern.
-            sqlite3_limit(handle, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 500)
-            try dropModules()
-            if !isReadOnly { try prepareForCommands() }
-            sqlite3_set_authorizer(
-                handle,
-                { connection, code, first, second, schema, _ in
-                    let connection = hooked(connection)
-                    guard connection.isGuarding else { return SQLITE_OK }
-                    let action = StatementRules.Action(
-                        code: code, first: first.map { String(cString: $0) } ?? "",
-                        second: second.map { String(cString: $0) },
-                        isOnMain: schema.map { sqlite3_stricmp($0, "main") == 0 } ?? true)
-                    return connection.rules.authorize(
-                        action, among: connection.virtualTables, &connection.call.findings)
-                }, pointer)
+    private func prepareForCommands() throws {
+        // Some statements take one step more once the temporary database is open, so it is always open. A later
+        // change of `temp_store` would close it.
+        try raw.execute("PRAGMA temp_store = FILE; SELECT 1 FROM sqlite_temp_master")
+        // Only their modules can write to shadow tables then.
+        raw.configure(SQLITE_DBCONFIG_DEFENSIVE, isOn: true)
+        try LocalTime.refuse(on: raw)
+        // The authorizer does not see the default of a column, so forbidden functions are also replaced.
+        let functions = try raw.withStatement("PRAGMA function_list") { rows in
+            var functions: [(name: String, arguments: Int32)] = []
+            while try rows.step() { functions.append((rows.text(at: 0), Int32(max(-1, rows.integer(at: 4))))) }
+            return functions.filter { rules.obstacle(toFunction: $0.name) != nil }
         }
-
-        static var mayDeferForeignKeys: Bool { false }
-        var handle: OpaquePointer { raw.handle }
-        func read<Value>(_ body: (SQLConnection) throws -> Value) throws -> Value {
-            try raw.read { _ in
-                // SQLite would compile a cached statement again, with views that `expansion` has not seen.
-                let version = try raw.run("PRAGMA schema_version")
-                if version != schemaVersion { forgetSchema() }
-                schemaVersion = version
-                return try body(self)
-            }
+        for (name, arguments) in functions {
+            let code = sqlite3_create_function_v2(
+                handle, name, arguments, SQLITE_UTF8, strdup(rules.obstacle(toFunction: name) ?? ""),
+                { call, _, _ in
+                    sqlite3_result_error(call, sqlite3_user_data(call).assumingMemoryBound(to: CChar.self), -1)
+                    sqlite3_result_error_code(call, SQLITE_AUTH)
+                }, nil, nil, { free($0) })
+            guard code == SQLITE_OK else { throw SQLiteFailure(lastOf: handle) }
         }
+        sqlite3_update_hook(
+            handle,
+            { connection, _, _, _, row in
+                if row == .max { hooked(connection).stop(SQLError(.notAllowed, StatementRules.largestRowID)) }
+            }, pointer)
+        _ = writtenRows.install(
+            handle,
+            { connection, _, action, _, _, _, _ in
+                if action != SQLITE_DELETE { hooked(connection).countWrittenRow() }
+            }, pointer)
+    }
 
-        func forgetSchema() {
-            cache = StatementCache()
-            expansion = Expansion()
-            knowsVirtualTables = false
+    // MARK: Calls
+
+    /// Runs statements in the open transaction. The caller undoes their changes if this throws.
+    /// - Throws: ``SQLError`` if every member gets that error; otherwise `SQLiteFailure` or `StorageError`.
+    func run(_ statements: [SQLStatement]) throws -> [SQLResult] {
+        try stack.run { try runWithinLimits(statements) }
+    }
+
+    private func runWithinLimits(_ statements: [SQLStatement]) throws -> [SQLResult] {
+        call = Call(deadline: rules.isQuery ? .now + limits.queryTime : nil)
+        // For a command, the handler runs only when one statement alone reaches the limit. Smaller intervals would
+        // also count the statements with which SQLite reads its schema, and members do that at different times.
+        sqlite3_progress_handler(
+            handle, rules.isQuery ? 50 : limits.commandSteps, { hooked($0).handleProgress() ? 1 : 0 }, pointer)
+        let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
+        defer {
+            call.frame.abandon()
+            sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, length)
+            sqlite3_progress_handler(handle, 0, nil, nil)
         }
-
-        private func loadVirtualTables() throws {
-            guard !knowsVirtualTables else { return }
-            virtualTables = try VirtualTables(on: raw)
-            knowsVirtualTables = true
+        try loadVirtualTables()
+        if !rules.isQuery { virtualTables.forgetSteps(on: raw) }
+        var results: [SQLResult] = []
+        do {
+            try LocalTime.$isRefused.withValue(true) {
+                for statement in statements { try run(statement, into: &results) }
+            }
+        } catch var error as SQLError {
+            if error == Self.noMemory { forgetSchema() }
+            if call.statements > 1 || statements.count > 1 { error.statement = max(1, call.statements) }
+            throw error
         }
+        if !rules.isQuery, !virtualTables.isEmpty { try flushVirtualTables() }
+        try changeFrame { try $0.finish() }
+        if DeferredKeys.areViolated(on: raw) { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
+        return results
+    }
 
-        func close() {
-            forgetSchema()
-            raw.close()
+    /// Makes FTS5 store what it has in memory, so that its errors are judged as those of a statement.
+    private func flushVirtualTables() throws {
+        call.findings = StatementRules.Findings()
+        errno = 0
+        guard sqlite3_exec(handle, "SAVEPOINT raft_flush; RELEASE raft_flush", nil, nil, nil) == SQLITE_OK else {
+            throw lastError()
         }
+    }
 
-        private var pointer: UnsafeMutableRawPointer { Unmanaged.passUnretained(self).toOpaque() }
-
-        // MARK: Setting up
-
-        private func dropModules() throws {
-            droppedModules = try raw.withStatement("PRAGMA module_list") { rows in
-                var names: [String] = []
-                while try rows.step() { names.append(rows.text(at: 0)) }
-                return names.filter { !(SchemaFacts.jsonTables + VirtualTables.modules).contains($0) }
+    /// Runs each statement in the text. A later one may use a table that an earlier one creates.
+    private func run(_ statement: SQLStatement, into results: inout [SQLResult]) throws {
+        var positional = statement.parameters[...]
+        if let prepared = cache[statement.sql] {
+            try beginStatement()
+            try run(prepared, &positional, named: statement.named, into: &results)
+        } else {
+            guard !statement.sql.utf8.contains(0) else {
+                call.statements += 1
+                throw SQLError(.invalid, "the text has a zero byte: use a parameter")
             }
-            for name in droppedModules { sqlite3_create_module(handle, name, nil, nil) }
-        }
-
-        private func prepareForCommands() throws {
-            // Some statements take one step more once the temporary database is open, so it is always open. A later
-            // change of `temp_store` would close it.
-            try raw.execute("PRAGMA temp_store = FILE; SELECT 1 FROM sqlite_temp_master")
-            // Only their modules can write to shadow tables then.
-            raw.configure(SQLITE_DBCONFIG_DEFENSIVE, isOn: true)
-            try LocalTime.refuse(on: raw)
-            // The authorizer does not see the default of a column, so forbidden functions are also replaced.
-            let functions = try raw.withStatement("PRAGMA function_list") { rows in
-                var functions: [(name: String, arguments: Int32)] = []
-                while try rows.step() { functions.append((rows.text(at: 0), Int32(max(-1, rows.integer(at: 4))))) }
-                return functions.filter { rules.obstacle(toFunction: $0.name) != nil }
-            }
-            for (name, arguments) in functions {
-                let code = sqlite3_create_function_v2(
-                    handle, name, arguments, SQLITE_UTF8, strdup(rules.obstacle(toFunction: name) ?? ""),
-                    { call, _, _ in
-                        sqlite3_result_error(call, sqlite3_user_data(call).assumingMemoryBound(to: CChar.self), -1)
-                        sqlite3_result_error_code(call, SQLITE_AUTH)
-                    }, nil, nil, { free($0) })
-                guard code == SQLITE_OK else { throw SQLiteFailure(lastOf: handle) }
-            }
-            sqlite3_update_hook(
-                handle,
-                { connection, _, _, _, row in
-                    if row == .max { hooked(connection).stop(SQLError(.notAllowed, StatementRules.largestRowID)) }
-                }, pointer)
-            _ = writtenRows.install(
-                handle,
-                { connection, _, action, _, _, _, _ in
-                    if action != SQLITE_DELETE { hooked(connection).countWrittenRow() }
-                }, pointer)
-        }
-
-        // MARK: Calls
-
-        /// Runs statements in the open transaction. The caller undoes their changes if this throws.
-        /// - Throws: ``SQLError`` if every member gets that error; otherwise `SQLiteFailure` or `StorageError`.
-        func run(_ statements: [SQLStatement]) throws -> [SQLResult] {
-            try stack.run { try runWithinLimits(statements) }
-        }
-
-        private func runWithinLimits(_ statements: [SQLStatement]) throws -> [SQLResult] {
-            call = Call(deadline: rules.isQuery ? .now + limits.queryTime : nil)
-            // For a command, the handler runs only when one statement alone reaches the limit. Smaller intervals would
-            // also count the statements with which SQLite reads its schema, and members do that at different times.
-            sqlite3_progress_handler(
-                handle, rules.isQuery ? 50 : limits.commandSteps, { hooked($0).handleProgress() ? 1 : 0 }, pointer)
-            let length = sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, limits.valueBytes)
-            defer {
-                call.frame.abandon()
-                sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, length)
-                sqlite3_progress_handler(handle, 0, nil, nil)
-            }
-            try loadVirtualTables()
-            if !rules.isQuery { virtualTables.forgetSteps(on: raw) }
-            var results: [SQLResult] = []
-            do {
-                try LocalTime.$isRefused.withValue(true) {
-                    for statement in statements { try run(statement, into: &results) }
-                }
-            } catch var error as SQLError {
-                if error == Self.noMemory { forgetSchema() }
-                if call.statements > 1 || statements.count > 1 { error.statement = max(1, call.statements) }
-                throw error
-            }
-            if !rules.isQuery, !virtualTables.isEmpty { try flushVirtualTables() }
-            try changeFrame { try $0.finish() }
-            if DeferredKeys.areViolated(on: raw) { throw SQLError(.constraint, "FOREIGN KEY constraint failed") }
-            return results
-        }
-
-        /// Makes FTS5 store what it has in memory, so that its errors are judged as those of a statement.
-        private func flushVirtualTables() throws {
-            call.findings = StatementRules.Findings()
-            errno = 0
-            guard sqlite3_exec(handle, "SAVEPOINT raft_flush; RELEASE raft_flush", nil, nil, nil) == SQLITE_OK else {
-                throw lastError()
-            }
-        }
-
-        /// Runs each statement in the text. A later one may use a table that an earlier one creates.
-        private func run(_ statement: SQLStatement, into results: inout [SQLResult]) throws {
-            var positional = statement.parameters[...]
-            if let prepared = cache[statement.sql] {
-                try beginStatement()
-                try run(prepared, &positional, named: statement.named, into: &results)
-            } else {
-                guard !statement.sql.utf8.contains(0) else {
-                    call.statements += 1
-                    throw SQLError(.invalid, "the text has a zero byte: use a parameter")
-                }
-                try statement.sql.withCString { start in
-                    var rest = start
-                    repeat {
-                        let isFirst = rest == start
-                        try beginStatement()
-                        let outline = StatementOutline(rest, isOneStatement: true)
-                        if !rules.isQuery, StatementRules.restoresStatistics(outline) {
-                            try expansion.check(outline, on: raw)
-                            rest += outline.length
-                            continue
-                        }
-                        guard let prepared = try prepare(&rest, outline) else {
-                            call.statements -= 1
-                            break
-                        }
-                        let found = call.findings
-                        let isReusable =
-                            !found.changesSchema && !found.usesPragma && found.frame == nil
-                            && !call.frame.areForeignKeysOff
-                        if isFirst, rest.pointee == 0, isReusable { cache[statement.sql] = prepared }
-                        try run(prepared, &positional, named: statement.named, into: &results)
-                    } while rest.pointee != 0
-                }
-            }
-            guard positional.isEmpty else {
-                let (given, used) = (statement.parameters.count, statement.parameters.count - positional.count)
-                throw SQLError(.invalid, "there are \(given) values for \(used) positional parameters")
-            }
-        }
-
-        private func beginStatement() throws {
-            call.statements += 1
-            call.findings = StatementRules.Findings()
-            try loadVirtualTables()
-        }
-
-        /// Compiles the first statement of `text`, and moves `text` behind it. Returns nil if there is none.
-        private func prepare(_ text: inout UnsafePointer<CChar>, _ outline: StatementOutline) throws
-            -> PreparedStatement?
-        {
-            if rules.isQuery, StatementRules.writes(outline) {
-                throw SQLError(.notReadOnly, StatementRules.queryWrites)
-            }
-            try expansion.check(outline, on: raw)
-            call.findings.isPragma = outline.begins(with: "pragma")
-            try checkNames(of: outline, in: text)
-            if outline.begins(with: "create", "virtual") { try VirtualTables.checkTokenizer(in: outline, text) }
-            guard let (prepared, tail) = try compile(text) else { return nil }
-            guard tail - text <= outline.length else { throw SQLError(.invalid, "a semicolon is in the wrong place") }
-            text = tail
-            let explains = sqlite3_stmt_isexplain(prepared.handle)
-            if explains == 1 || explains == 2 && !rules.isQuery { throw SQLError(.notAllowed, StatementRules.explain) }
-            // The authorizer has decided about a pragma. SQLite thinks that some write although they only read.
-            if rules.isQuery, explains == 0, !call.findings.isPragma,
-                sqlite3_stmt_readonly(prepared.handle) == 0 || call.findings.changesSchema
-            {
-                throw SQLError(.notReadOnly, StatementRules.queryWrites)
-            }
-            if !call.findings.hiddenColumns.isEmpty {
-                try VirtualTables.checkHiddenColumns(of: call.findings.hiddenColumns, in: prepared.handle, on: raw)
-            }
-            // A cached statement would take some steps before it notices that the schema has changed.
-            if call.findings.changesSchema { forgetSchema() }
-            return prepared
-        }
-
-        private func compile(_ text: UnsafePointer<CChar>) throws -> (PreparedStatement, tail: UnsafePointer<CChar>)? {
-            var (compiled, tail): (OpaquePointer?, UnsafePointer<CChar>?)
-            isGuarding = true
-            defer { isGuarding = false }
-            guard sqlite3_prepare_v2(handle, text, -1, &compiled, &tail) == SQLITE_OK else { throw lastError() }
-            guard let compiled, let tail else { return nil }
-            return (PreparedStatement(compiled), tail)
-        }
-
-        /// Refuses a statement that uses a reserved name. The same text may be a value.
-        ///
-        /// SQLite's parser tells which it is: a blob can stand wherever a value can, but never for a name.
-        private func checkNames(of outline: StatementOutline, in text: UnsafePointer<CChar>) throws {
-            let reserved = outline.names.compactMap { name in rules.obstacle(toName: name.key).map { (name, $0) } }
-            guard let (_, reason) = reserved.first(where: { !$0.0.isText }) ?? reserved.first else { return }
-            // The arguments of a module can be anything.
-            guard reserved.allSatisfy(\.0.isText), !outline.begins(with: "create", "virtual") else {
-                throw SQLError(.notAllowed, reason)
-            }
-            var trial = [CChar](UnsafeBufferPointer(start: text, count: outline.length))
-            trial.append(0)
-            for (name, _) in reserved {
-                let blob = " x'' ".utf8.map { CChar($0) }
-                trial.replaceSubrange(name.range, with: blob + repeatElement(32, count: name.range.count - blob.count))
-            }
-            let findings = call.findings
-            do {
-                _ = try compile(trial)
-            } catch let error as SQLError where error.message.hasPrefix(#"near "x''""#) {
-                throw SQLError(.notAllowed, reason)
-            }
-            call.findings = findings
-        }
-
-        private func run(
-            _ prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue],
-            into results: inout [SQLResult]
-        ) throws {
-            let found = call.findings
-            if let factor = found.limitFactor {
-                call.limitFactor = factor
-                return
-            }
-            if let statement = found.frame {
-                return try changeFrame { try $0.run(statement, on: rules.isQuery ? nil : raw) }
-            }
-            if found.changesSchema, !rules.isQuery {
-                try changeFrame { try $0.pauseForeignKeys(before: found, on: raw) }
-            }
-            let earlierChanges = sqlite3_total_changes64(handle)
-            let before = found.changesSchema && !rules.isQuery ? try schema(before: found) : nil
-            var result = try rows(of: prepared, &positional, named: named)
-            if let before {
-                try checkSchema(after: found, before)
-            } else if sqlite3_total_changes64(handle) != earlierChanges {
-                result.changes = Int(sqlite3_changes64(handle))
-            }
-            result.lastRowID = sqlite3_last_insert_rowid(handle)
-            // A result for each row of a dump would be too much.
-            if call.frame.isOpen, result.columns.isEmpty, let last = results.last, last.columns.isEmpty {
-                result.changes += last.changes
-                results.removeLast()
-            } else {
-                try count(bytes: 16)
-            }
-            results.append(result)
-        }
-
-        /// Lends out the frame. It runs statements, during which SQLite's hooks use `call`.
-        private func changeFrame(_ body: (inout Frame) throws -> Void) rethrows {
-            var frame = call.frame
-            defer { call.frame = frame }
-            try body(&frame)
-        }
-
-        private func rows(
-            of prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue]
-        ) throws -> SQLResult {
-            isGuarding = true
-            defer {
-                prepared.reset()
-                if call.wasInterrupted { finishInterrupt(with: prepared) }
-                isGuarding = false
-            }
-            guard try prepared.bind(&positional, named) else { throw lastError() }
-            var result = SQLResult()
-            // A step may compile the statement again.
-            call.findings.writes = 0
-            if !rules.isQuery { call.progressCalls = 0 }
-            while true {
-                errno = 0
-                let code = sqlite3_step(prepared.handle)
-                guard code == SQLITE_ROW || code == SQLITE_DONE else { throw lastErrorOfStep() }
-                if let refusal = call.findings.refusal { throw refusal }
-                // The first step may compile the statement again, with other columns.
-                if result.rows.isEmpty {
-                    result.columns = prepared.columns
-                    if !rules.isQuery, result.columns.contains(where: StatementRules.isRandom) {
-                        throw SQLError(.notAllowed, StatementRules.randomNames)
+            try statement.sql.withCString { start in
+                var rest = start
+                repeat {
+                    let isFirst = rest == start
+                    try beginStatement()
+                    let outline = StatementOutline(rest, isOneStatement: true)
+                    if !rules.isQuery, StatementRules.restoresStatistics(outline) {
+                        try expansion.check(outline, on: raw)
+                        rest += outline.length
+                        continue
                     }
-                    try count(bytes: result.columns.reduce(0) { $0 + 8 + $1.utf8.count })
-                }
-                guard code == SQLITE_ROW else { break }
-                var row: [SQLValue] = []
-                row.reserveCapacity(result.columns.count)
-                for column in 0..<Int32(result.columns.count) {
-                    guard let (value, bytes) = prepared.value(at: column) else { throw lastError() }
-                    try count(bytes: 8 + bytes)
-                    row.append(value)
-                }
-                result.rows.append(row)
-            }
-            // SQLite's own count has only 32 bits. So the rest of a long statement counts as a whole interval.
-            call.steps += call.progressCalls == 0 ? prepared.steps : Int(limits.commandSteps)
-            if rules.isQuery ? mustStopQuery() : call.steps > maximumSteps && stopForSteps(),
-                let refusal = call.findings.refusal
-            {
-                throw refusal
-            }
-            return result
-        }
-
-        // MARK: Changes of the schema
-
-        /// The facts from before a change of the schema that its check needs.
-        private struct FormerSchema {
-            var hidingColumns: [String]
-            var ordinaryTables: [String]
-        }
-
-        private func schema(before found: StatementRules.Findings) throws -> FormerSchema {
-            let namesVirtualTable = found.createsVirtualTable || found.alteredTable.map(virtualTables.contains) == true
-            return FormerSchema(
-                hidingColumns: try hidingColumns(of: found.alteredTable),
-                ordinaryTables: namesVirtualTable ? try virtualTables.ordinaryTables(on: raw) : [])
-        }
-
-        /// Returns the columns whose names mean something else in a table without them.
-        private func hidingColumns(of table: String?) throws -> [String] {
-            guard let table else { return [] }
-            return try raw.texts("SELECT lower(name) FROM pragma_table_xinfo(?1)", table)
-                .filter(["true", "false", "rowid", "oid", "_rowid_"].contains)
-        }
-
-        /// Refuses the changes of the schema that the authorizer does not see.
-        private func checkSchema(after found: StatementRules.Findings, _ before: FormerSchema) throws {
-            if let reason = try SchemaFacts.hiddenName(on: raw) { throw SQLError(.notAllowed, reason) }
-            guard try hidingColumns(of: found.alteredTable).allSatisfy(before.hidingColumns.contains) else {
-                throw SQLError(.notAllowed, StatementRules.hidingColumn)
-            }
-            // `CREATE TRIGGER temp.name` looks like an ordinary trigger.
-            guard try raw.run("SELECT count(*) FROM sqlite_temp_master WHERE name <> '_raft_probe'") == 0 else {
-                throw SQLError(.notAllowed, StatementRules.temporary)
-            }
-            try loadVirtualTables()
-            try virtualTables.check(ordinary: before.ordinaryTables, on: raw)
-            if found.changesViewOrTrigger { try expansion.checkSchema(of: raw) }
-            guard let table = found.createdTable, found.selects else { return }
-            // From the sixth column with the same name on, `CREATE TABLE … AS SELECT` appends a random number.
-            try raw.withStatement("SELECT 1 FROM sqlite_master WHERE name = ?1 AND sql GLOB '*:[0-9][0-9][0-9]*'") {
-                try $0.bind(table, at: 1)
-                if try $0.step() { throw SQLError(.notAllowed, StatementRules.randomNames) }
+                    guard let prepared = try prepare(&rest, outline) else {
+                        call.statements -= 1
+                        break
+                    }
+                    let found = call.findings
+                    let isReusable =
+                        !found.changesSchema && !found.usesPragma && found.frame == nil
+                        && !call.frame.areForeignKeysOff
+                    if isFirst, rest.pointee == 0, isReusable { cache[statement.sql] = prepared }
+                    try run(prepared, &positional, named: statement.named, into: &results)
+                } while rest.pointee != 0
             }
         }
-
-        // MARK: Limits and errors
-
-        private func count(bytes: Int) throws(SQLError) {
-            call.resultBytes += bytes
-            let limit = rules.isQuery ? limits.queryBytes : limits.commandBytes
-            guard call.resultBytes > limit else { return }
-            let advice =
-                rules.isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
-            throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
+        guard positional.isEmpty else {
+            let (given, used) = (statement.parameters.count, statement.parameters.count - positional.count)
+            throw SQLError(.invalid, "there are \(given) values for \(used) positional parameters")
         }
+    }
 
-        private func countWrittenRow() {
-            guard isGuarding else { return }
-            call.writtenBytes += writtenRows.bytes(on: handle)
-            let limit = limits.writtenBytes * call.limitFactor
-            guard call.writtenBytes > limit else { return }
-            stop(SQLError(.limit, "the command writes more than \(limit) bytes: \(Self.limitAdvice)"))
-            call.wasInterrupted = true
-            sqlite3_interrupt(handle)
+    private func beginStatement() throws {
+        call.statements += 1
+        call.findings = StatementRules.Findings()
+        try loadVirtualTables()
+    }
+
+    /// Compiles the first statement of `text`, and moves `text` behind it. Returns nil if there is none.
+    private func prepare(_ text: inout UnsafePointer<CChar>, _ outline: StatementOutline) throws
+        -> PreparedStatement?
+    {
+        if rules.isQuery, StatementRules.writes(outline) {
+            throw SQLError(.notReadOnly, StatementRules.queryWrites)
         }
+        try expansion.check(outline, on: raw)
+        call.findings.isPragma = outline.begins(with: "pragma")
+        try checkNames(of: outline, in: text)
+        if outline.begins(with: "create", "virtual") { try VirtualTables.checkTokenizer(in: outline, text) }
+        guard let (prepared, tail) = try compile(text) else { return nil }
+        guard tail - text <= outline.length else { throw SQLError(.invalid, "a semicolon is in the wrong place") }
+        text = tail
+        let explains = sqlite3_stmt_isexplain(prepared.handle)
+        if explains == 1 || explains == 2 && !rules.isQuery { throw SQLError(.notAllowed, StatementRules.explain) }
+        // The authorizer has decided about a pragma. SQLite thinks that some write although they only read.
+        if rules.isQuery, explains == 0, !call.findings.isPragma,
+            sqlite3_stmt_readonly(prepared.handle) == 0 || call.findings.changesSchema
+        {
+            throw SQLError(.notReadOnly, StatementRules.queryWrites)
+        }
+        if !call.findings.hiddenColumns.isEmpty {
+            try VirtualTables.checkHiddenColumns(of: call.findings.hiddenColumns, in: prepared.handle, on: raw)
+        }
+        // A cached statement would take some steps before it notices that the schema has changed.
+        if call.findings.changesSchema { forgetSchema() }
+        return prepared
+    }
 
-        /// Lets an interrupt take effect that a statement has not noticed before its end.
-        ///
-        /// R-Tree keeps a statement open, and all later ones would fail until it ends. An interrupted write ends it,
-        /// with the transaction.
-        private func finishInterrupt(with prepared: PreparedStatement) {
-            guard raw.statementHandles.contains(where: { sqlite3_stmt_busy($0) != 0 }) else { return }
-            sqlite3_step(prepared.handle)
+    private func compile(_ text: UnsafePointer<CChar>) throws -> (PreparedStatement, tail: UnsafePointer<CChar>)? {
+        var (compiled, tail): (OpaquePointer?, UnsafePointer<CChar>?)
+        isGuarding = true
+        defer { isGuarding = false }
+        guard sqlite3_prepare_v2(handle, text, -1, &compiled, &tail) == SQLITE_OK else { throw lastError() }
+        guard let compiled, let tail else { return nil }
+        return (PreparedStatement(compiled), tail)
+    }
+
+    /// Refuses a statement that uses a reserved name. The same text may be a value.
+    ///
+    /// SQLite's parser tells which it is: a blob can stand wherever a value can, but never for a name.
+    private func checkNames(of outline: StatementOutline, in text: UnsafePointer<CChar>) throws {
+        let reserved = outline.names.compactMap { name in rules.obstacle(toName: name.key).map { (name, $0) } }
+        guard let (_, reason) = reserved.first(where: { !$0.0.isText }) ?? reserved.first else { return }
+        // The arguments of a module can be anything.
+        guard reserved.allSatisfy(\.0.isText), !outline.begins(with: "create", "virtual") else {
+            throw SQLError(.notAllowed, reason)
+        }
+        var trial = [CChar](UnsafeBufferPointer(start: text, count: outline.length))
+        trial.append(0)
+        for (name, _) in reserved {
+            let blob = " x'' ".utf8.map { CChar($0) }
+            trial.replaceSubrange(name.range, with: blob + repeatElement(32, count: name.range.count - blob.count))
+        }
+        let findings = call.findings
+        do {
+            _ = try compile(trial)
+        } catch let error as SQLError where error.message.hasPrefix(#"near "x''""#) {
+            throw SQLError(.notAllowed, reason)
+        }
+        call.findings = findings
+    }
+
+    private func run(
+        _ prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue],
+        into results: inout [SQLResult]
+    ) throws {
+        let found = call.findings
+        if let factor = found.limitFactor {
+            call.limitFactor = factor
+            return
+        }
+        if let statement = found.frame {
+            return try changeFrame { try $0.run(statement, on: rules.isQuery ? nil : raw) }
+        }
+        if found.changesSchema, !rules.isQuery {
+            try changeFrame { try $0.pauseForeignKeys(before: found, on: raw) }
+        }
+        let earlierChanges = sqlite3_total_changes64(handle)
+        let before = found.changesSchema && !rules.isQuery ? try schema(before: found) : nil
+        var result = try rows(of: prepared, &positional, named: named)
+        if let before {
+            try checkSchema(after: found, before)
+        } else if sqlite3_total_changes64(handle) != earlierChanges {
+            result.changes = Int(sqlite3_changes64(handle))
+        }
+        result.lastRowID = sqlite3_last_insert_rowid(handle)
+        // A result for each row of a dump would be too much.
+        if call.frame.isOpen, result.columns.isEmpty, let last = results.last, last.columns.isEmpty {
+            result.changes += last.changes
+            results.removeLast()
+        } else {
+            try count(bytes: 16)
+        }
+        results.append(result)
+    }
+
+    /// Lends out the frame. It runs statements, during which SQLite's hooks use `call`.
+    private func changeFrame(_ body: (inout Frame) throws -> Void) rethrows {
+        var frame = call.frame
+        defer { call.frame = frame }
+        try body(&frame)
+    }
+
+    private func rows(
+        of prepared: PreparedStatement, _ positional: inout ArraySlice<SQLValue>, named: [String: SQLValue]
+    ) throws -> SQLResult {
+        isGuarding = true
+        defer {
             prepared.reset()
+            if call.wasInterrupted { finishInterrupt(with: prepared) }
+            isGuarding = false
         }
-
-        /// Throws a temporary error if an allocation may have failed. Some failures are silent, as in `json_valid`.
-        ///
-        /// The peaks may be older than this command. They are reset here, so that the next try passes in that case.
-        private func checkMemory() throws {
-            guard let limit = limits.memory else { return }
-            func peak(_ kind: Int32, resets: Bool) -> Int64 {
-                var (now, peak): (sqlite3_int64, sqlite3_int64) = (0, 0)
-                sqlite3_status64(kind, &now, &peak, resets ? 1 : 0)
-                return peak
-            }
-            func need(resets: Bool) -> Int64 {
-                // SQLite rounds the size of a request up.
-                peak(SQLITE_STATUS_MEMORY_USED, resets: resets) + peak(SQLITE_STATUS_MALLOC_SIZE, resets: resets) + 64
-            }
-            guard need(resets: false) >= limit else { return }
-            _ = need(resets: true)
-            throw Self.noMemoryForCommand
-        }
-
-        private var maximumSteps: Int { Int(limits.commandSteps) * call.limitFactor }
-        private static let limitAdvice = "split it, or begin it with PRAGMA limit_factor = 10, or up to 100"
-
-        /// Returns whether SQLite must end the statement. For a command, it asks after each `commandSteps`.
-        private func handleProgress() -> Bool {
-            if rules.isQuery { return mustStopQuery() }
-            guard isGuarding else { return false }
-            call.progressCalls += 1
-            call.steps += Int(limits.commandSteps)
-            return call.steps >= maximumSteps && stopForSteps()
-        }
-
-        private func stopForSteps() -> Bool {
-            stop(SQLError(.limit, "the command takes more than \(maximumSteps) steps: \(Self.limitAdvice)"))
-        }
-
-        private func mustStopQuery() -> Bool {
-            guard let deadline = call.deadline else { return false }
-            if .now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
-            // Reading the memory takes a lock that all connections share.
-            call.progressCalls += 1
-            guard let memory = limits.memory, call.progressCalls % 20 == 1 else { return false }
-            return sqlite3_memory_used() > memory / 2 && stop(Self.noMemory)
-        }
-
-        /// Records why the statement is refused. The first reason counts: what follows it may differ between members.
-        @discardableResult
-        private func stop(_ refusal: SQLError) -> Bool {
-            call.findings.refusal = call.findings.refusal ?? refusal
-            return true
-        }
-
-        private static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
-
-        static var noMemoryForCommand: StorageError {
-            StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
-        }
-
-        /// SQLite accepts some statements that it cannot read back, such as `CREATE TABLE main.if (a)`.
-        private func lastErrorOfStep() -> any Error {
-            let error = lastError()
-            guard call.findings.changesSchema, let failure = error as? SQLiteFailure,
-                failure.code & 0xff == SQLITE_CORRUPT, failure.description.hasPrefix("malformed database schema")
-            else { return error }
-            call.brokeSchema = true
-            return SQLError(.invalid, "SQLite cannot store this statement; try quoting its names: \(failure)")
-        }
-
-        /// Returns the error for the call of SQLite that has just failed.
-        private func lastError() -> any Error {
-            let systemCode = errno
-            let failure = SQLiteFailure(lastOf: handle)
-            if let refusal = call.findings.refusal { return refusal }
-            switch failure.code & 0xff {
-            case SQLITE_CONSTRAINT: return SQLError(.constraint, failure.description)
-            case SQLITE_AUTH: return SQLError(.notAllowed, failure.description)
-            case SQLITE_TOOBIG: return SQLError(.limit, "a value or a row has more than \(limits.valueBytes) bytes")
-            case SQLITE_NOMEM where rules.isQuery: return Self.noMemory
-            case SQLITE_NOMEM: return Self.noMemoryForCommand
-            // The same code means a full disk. These values show that no write has failed.
-            case SQLITE_FULL where [0, ENOENT, EDOM, ERANGE].contains(systemCode):
-                return SQLError(.limit, "a table with AUTOINCREMENT has used its largest row id, or FTS5 its segments")
-            default: break
-            }
-            guard failure.isRefusal else { return failure }
-            if let module = VirtualTables.modules.first(where: { failure.description == "no such module: \($0)" }) {
-                // Other members may have it.
-                return StorageError(.misuse, "this SQLite lacks the module \(module): use one that is built with it")
-            }
-            let reason = rules.reason(behind: failure.description, droppedModules: droppedModules)
-            let mayBeText = call.findings.changesSchema && failure.description.hasPrefix("no such column")
-            let advice = mayBeText ? "; if that is a text, write it in single quotes" : ""
-            return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description + advice)
-        }
-
-        /// Runs a command's statements, and returns errors in the form that `ReplicatedDatabase` expects.
-        func execute(_ statements: [SQLStatement]) throws -> [SQLResult] {
-            do {
-                let result = Result { try run(statements) }
-                try checkMemory()
-                return try result.get()
-            } catch let error where !(error is SQLiteFailure) {
-                // SQLite refuses all writes until the transaction ends. If the file is really damaged, the read fails.
-                if call.brokeSchema {
-                    if raw.isInTransaction { try raw.execute("ROLLBACK") }
-                    try raw.execute("SELECT count(*) FROM sqlite_master")
+        guard try prepared.bind(&positional, named) else { throw lastError() }
+        var result = SQLResult()
+        // A step may compile the statement again.
+        call.findings.writes = 0
+        if !rules.isQuery { call.progressCalls = 0 }
+        while true {
+            errno = 0
+            let code = sqlite3_step(prepared.handle)
+            guard code == SQLITE_ROW || code == SQLITE_DONE else { throw lastErrorOfStep() }
+            if let refusal = call.findings.refusal { throw refusal }
+            // The first step may compile the statement again, with other columns.
+            if result.rows.isEmpty {
+                result.columns = prepared.columns
+                if !rules.isQuery, result.columns.contains(where: StatementRules.isRandom) {
+                    throw SQLError(.notAllowed, StatementRules.randomNames)
                 }
-                // Clears SQLite's last error, which has been judged here.
-                try raw.run("SELECT 1")
-                throw (error as? SQLError).map { CommandRefused($0) } ?? error
+                try count(bytes: result.columns.reduce(0) { $0 + 8 + $1.utf8.count })
             }
+            guard code == SQLITE_ROW else { break }
+            var row: [SQLValue] = []
+            row.reserveCapacity(result.columns.count)
+            for column in 0..<Int32(result.columns.count) {
+                guard let (value, bytes) = prepared.value(at: column) else { throw lastError() }
+                try count(bytes: 8 + bytes)
+                row.append(value)
+            }
+            result.rows.append(row)
+        }
+        // SQLite's own count has only 32 bits. So the rest of a long statement counts as a whole interval.
+        call.steps += call.progressCalls == 0 ? prepared.steps : Int(limits.commandSteps)
+        if rules.isQuery ? mustStopQuery() : call.steps > maximumSteps && stopForSteps(),
+            let refusal = call.findings.refusal
+        {
+            throw refusal
+        }
+        return result
+    }
+
+    // MARK: Changes of the schema
+
+    /// The facts from before a change of the schema that its check needs.
+    private struct FormerSchema {
+        var hidingColumns: [String]
+        var ordinaryTables: [String]
+    }
+
+    private func schema(before found: StatementRules.Findings) throws -> FormerSchema {
+        let namesVirtualTable = found.createsVirtualTable || found.alteredTable.map(virtualTables.contains) == true
+        return FormerSchema(
+            hidingColumns: try hidingColumns(of: found.alteredTable),
+            ordinaryTables: namesVirtualTable ? try virtualTables.ordinaryTables(on: raw) : [])
+    }
+
+    /// Returns the columns whose names mean something else in a table without them.
+    private func hidingColumns(of table: String?) throws -> [String] {
+        guard let table else { return [] }
+        return try raw.texts("SELECT lower(name) FROM pragma_table_xinfo(?1)", table)
+            .filter(["true", "false", "rowid", "oid", "_rowid_"].contains)
+    }
+
+    /// Refuses the changes of the schema that the authorizer does not see.
+    private func checkSchema(after found: StatementRules.Findings, _ before: FormerSchema) throws {
+        if let reason = try SchemaFacts.hiddenName(on: raw) { throw SQLError(.notAllowed, reason) }
+        guard try hidingColumns(of: found.alteredTable).allSatisfy(before.hidingColumns.contains) else {
+            throw SQLError(.notAllowed, StatementRules.hidingColumn)
+        }
+        // `CREATE TRIGGER temp.name` looks like an ordinary trigger.
+        guard try raw.run("SELECT count(*) FROM sqlite_temp_master WHERE name <> '_raft_probe'") == 0 else {
+            throw SQLError(.notAllowed, StatementRules.temporary)
+        }
+        try loadVirtualTables()
+        try virtualTables.check(ordinary: before.ordinaryTables, on: raw)
+        if found.changesViewOrTrigger { try expansion.checkSchema(of: raw) }
+        guard let table = found.createdTable, found.selects else { return }
+        // From the sixth column with the same name on, `CREATE TABLE … AS SELECT` appends a random number.
+        try raw.withStatement("SELECT 1 FROM sqlite_master WHERE name = ?1 AND sql GLOB '*:[0-9][0-9][0-9]*'") {
+            try $0.bind(table, at: 1)
+            if try $0.step() { throw SQLError(.notAllowed, StatementRules.randomNames) }
         }
     }
 
-    private func hooked(_ connection: UnsafeMutableRawPointer?) -> SQLConnection {
-        Unmanaged<SQLConnection>.fromOpaque(connection.unsafelyUnwrapped).takeUnretainedValue()
+    // MARK: Limits and errors
+
+    private func count(bytes: Int) throws(SQLError) {
+        call.resultBytes += bytes
+        let limit = rules.isQuery ? limits.queryBytes : limits.commandBytes
+        guard call.resultBytes > limit else { return }
+        let advice =
+            rules.isQuery ? "read in parts, with LIMIT" : "read with a query; put many writes in BEGIN and COMMIT"
+        throw SQLError(.limit, "the results have more than \(limit) bytes: \(advice)")
     }
+
+    private func countWrittenRow() {
+        guard isGuarding else { return }
+        call.writtenBytes += writtenRows.bytes(on: handle)
+        let limit = limits.writtenBytes * call.limitFactor
+        guard call.writtenBytes > limit else { return }
+        stop(SQLError(.limit, "the command writes more than \(limit) bytes: \(Self.limitAdvice)"))
+        call.wasInterrupted = true
+        sqlite3_interrupt(handle)
+    }
+
+    /// Lets an interrupt take effect that a statement has not noticed before its end.
+    ///
+    /// R-Tree keeps a statement open, and all later ones would fail until it ends. An interrupted write ends it,
+    /// with the transaction.
+    private func finishInterrupt(with prepared: PreparedStatement) {
+        guard raw.statementHandles.contains(where: { sqlite3_stmt_busy($0) != 0 }) else { return }
+        sqlite3_step(prepared.handle)
+        prepared.reset()
+    }
+
+    /// Throws a temporary error if an allocation may have failed. Some failures are silent, as in `json_valid`.
+    ///
+    /// The peaks may be older than this command. They are reset here, so that the next try passes in that case.
+    private func checkMemory() throws {
+        guard let limit = limits.memory else { return }
+        func peak(_ kind: Int32, resets: Bool) -> Int64 {
+            var (now, peak): (sqlite3_int64, sqlite3_int64) = (0, 0)
+            sqlite3_status64(kind, &now, &peak, resets ? 1 : 0)
+            return peak
+        }
+        func need(resets: Bool) -> Int64 {
+            // SQLite rounds the size of a request up.
+            peak(SQLITE_STATUS_MEMORY_USED, resets: resets) + peak(SQLITE_STATUS_MALLOC_SIZE, resets: resets) + 64
+        }
+        guard need(resets: false) >= limit else { return }
+        _ = need(resets: true)
+        throw Self.noMemoryForCommand
+    }
+
+    private var maximumSteps: Int { Int(limits.commandSteps) * call.limitFactor }
+    private static let limitAdvice = "split it, or begin it with PRAGMA limit_factor = 10, or up to 100"
+
+    /// Returns whether SQLite must end the statement. For a command, it asks after each `commandSteps`.
+    private func handleProgress() -> Bool {
+        if rules.isQuery { return mustStopQuery() }
+        guard isGuarding else { return false }
+        call.progressCalls += 1
+        call.steps += Int(limits.commandSteps)
+        return call.steps >= maximumSteps && stopForSteps()
+    }
+
+    private func stopForSteps() -> Bool {
+        stop(SQLError(.limit, "the command takes more than \(maximumSteps) steps: \(Self.limitAdvice)"))
+    }
+
+    private func mustStopQuery() -> Bool {
+        guard let deadline = call.deadline else { return false }
+        if .now > deadline { return stop(SQLError(.limit, "the query takes more than \(limits.queryTime)")) }
+        // Reading the memory takes a lock that all connections share.
+        call.progressCalls += 1
+        guard let memory = limits.memory, call.progressCalls % 20 == 1 else { return false }
+        return sqlite3_memory_used() > memory / 2 && stop(Self.noMemory)
+    }
+
+    /// Records why the statement is refused. The first reason counts: what follows it may differ between members.
+    @discardableResult
+    private func stop(_ refusal: SQLError) -> Bool {
+        call.findings.refusal = call.findings.refusal ?? refusal
+        return true
+    }
+
+    private static var noMemory: SQLError { SQLError(.limit, "SQLite's memory is used up: use smaller values") }
+
+    static var noMemoryForCommand: StorageError {
+        StorageError(.locked, "SQLite's memory is used up: if this lasts, raise its maximumMemory")
+    }
+
+    /// SQLite accepts some statements that it cannot read back, such as `CREATE TABLE main.if (a)`.
+    private func lastErrorOfStep() -> any Error {
+        let error = lastError()
+        guard call.findings.changesSchema, let failure = error as? SQLiteFailure,
+            failure.code & 0xff == SQLITE_CORRUPT, failure.description.hasPrefix("malformed database schema")
+        else { return error }
+        call.brokeSchema = true
+        return SQLError(.invalid, "SQLite cannot store this statement; try quoting its names: \(failure)")
+    }
+
+    /// Returns the error for the call of SQLite that has just failed.
+    private func lastError() -> any Error {
+        let systemCode = errno
+        let failure = SQLiteFailure(lastOf: handle)
+        if let refusal = call.findings.refusal { return refusal }
+        switch failure.code & 0xff {
+        case SQLITE_CONSTRAINT: return SQLError(.constraint, failure.description)
+        case SQLITE_AUTH: return SQLError(.notAllowed, failure.description)
+        case SQLITE_TOOBIG: return SQLError(.limit, "a value or a row has more than \(limits.valueBytes) bytes")
+        case SQLITE_NOMEM where rules.isQuery: return Self.noMemory
+        case SQLITE_NOMEM: return Self.noMemoryForCommand
+        // The same code means a full disk. These values show that no write has failed.
+        case SQLITE_FULL where [0, ENOENT, EDOM, ERANGE].contains(systemCode):
+            return SQLError(.limit, "a table with AUTOINCREMENT has used its largest row id, or FTS5 its segments")
+        default: break
+        }
+        guard failure.isRefusal else { return failure }
+        if let module = VirtualTables.modules.first(where: { failure.description == "no such module: \($0)" }) {
+            // Other members may have it.
+            return StorageError(.misuse, "this SQLite lacks the module \(module): use one that is built with it")
+        }
+        let reason = rules.reason(behind: failure.description, droppedModules: droppedModules)
+        let mayBeText = call.findings.changesSchema && failure.description.hasPrefix("no such column")
+        let advice = mayBeText ? "; if that is a text, write it in single quotes" : ""
+        return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description + advice)
+    }
+
+    /// Runs a command's statements, and returns errors in the form that `ReplicatedDatabase` expects.
+    func execute(_ statements: [SQLStatement]) throws -> [SQLResult] {
+        do {
+            let result = Result { try run(statements) }
+            try checkMemory()
+            return try result.get()
+        } catch let error where !(error is SQLiteFailure) {
+            // SQLite refuses all writes until the transaction ends. If the file is really damaged, the read fails.
+            if call.brokeSchema {
+                if raw.isInTransaction { try raw.execute("ROLLBACK") }
+                try raw.execute("SELECT count(*) FROM sqlite_master")
+            }
+            // Clears SQLite's last error, which has been judged here.
+            try raw.run("SELECT 1")
+            throw (error as? SQLError).map { CommandRefused($0) } ?? error
+        }
+    }
+}
+
+private func hooked(_ connection: UnsafeMutableRawPointer?) -> SQLConnection {
+    Unmanaged<SQLConnection>.fromOpaque(connection.unsafelyUnwrapped).takeUnretainedValue()
+}
 #endif

@@ -1,269 +1,269 @@
 #if SQLite
-    /// The names in an SQL text, and the parts that decide how much work compiling it is. For valid SQL, no number is
-    /// too low.
-    struct StatementOutline {
-        /// The text outside all common table expressions, or the body of one.
-        struct Part {
-            /// The name of the common table expression.
-            var name: [UInt8] = []
-            /// The number of tokens, with those of inner parts. Each 64 bytes count as one more.
-            var size = 0
-            /// The depth of the syntax tree.
-            var depth = 0
-            var selects = 0
-            /// The names that stand where a table can, in lower case.
-            var tables: [[UInt8]] = []
-        }
-
-        /// A token that can be a name: a word, or anything in quotes.
-        struct Name {
-            /// The token without its quotes, in lower case.
-            let key: [UInt8]
-            /// The place of its bytes in the text.
-            let range: Range<Int>
-            /// Whether it is in single quotes. SQLite takes it for a name only where a value cannot stand.
-            let isText: Bool
-        }
-
-        /// The text within one pair of parentheses.
-        private struct Group {
-            var part = 0
-            /// The size of the text before the group, if the group is a whole part.
-            var start: Int?
-            var isInFrom = false
-            /// The last name that a common table expression may have.
-            var name: [UInt8] = []
-            /// The tokens since the last comma, and the highest such number.
-            var run = 0
-            var longestRun = 0
-            var innerDepth = 0
-            var collations = 0
-
-            /// SQLite itself limits the depth of one expression to 1000, but counts anew after each `COLLATE`.
-            var depth: Int { min(longestRun, 1000 * (1 + collations)) + innerDepth }
-        }
-
-        /// The outer text, and then each common table expression.
-        private(set) var parts = [Part()]
-        /// The names, and most keywords.
-        private(set) var names: [Name] = []
-        /// The number of bytes that were read.
-        private(set) var length = 0
-        private var group = Group()
-        private var outerGroups: [Group] = []
-        private var size = 0
-
-        /// Reads a text up to its zero byte, or only its first statement. It stops early if a limit is clearly passed.
-        init(_ text: UnsafePointer<CChar>, isOneStatement: Bool) {
-            let start = UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self)
-            var tokens = Tokenizer(next: start)
-            var (previous, wasTable) = (Token.other, false)
-            // The body of a trigger has semicolons. It lasts until `; END`.
-            var (creates, isInTrigger) = (false, false)
-            while size <= Expansion.maximumSize, let (token, bytes) = tokens.read() {
-                if token == .semicolon, isOneStatement, !isInTrigger {
-                    if size == 0 { continue } else { break }
-                }
-                size += 1 + bytes.count / 64
-                group.run += 1
-                group.longestRun = max(group.longestRun, group.run)
-                var isTable = false
-                switch token {
-                case .open: open(isPart: previous == .as)
-                case .close: close()
-                case .comma: group.run = 0
-                case .from: group.isInFrom = true
-                case .select:
-                    add(bytes, endingAt: tokens.next - start)
-                    parts[group.part].selects += 1
-                    group.isInFrom = false
-                case .clause, .semicolon: group.isInFrom = false
-                case .collate: group.collations += 1
-                case .create:
-                    creates = true
-                    add(bytes, endingAt: tokens.next - start)
-                case .dot: isTable = wasTable
-                case .name, .modifier:
-                    // `AS NOT MATERIALIZED (` is like `AS (`.
-                    if token == .modifier, previous == .as { continue }
-                    group.name = add(bytes, endingAt: tokens.next - start)
-                    if creates, size <= 6, group.name.elementsEqual("trigger".utf8) { isInTrigger = true }
-                    if previous == .semicolon, group.name.elementsEqual("end".utf8) { isInTrigger = false }
-                    isTable =
-                        previous == .from || previous == .in || previous == .dot && wasTable
-                        || group.isInFrom && (previous == .comma || previous == .open)
-                    if isTable { parts[group.part].tables.append(group.name) }
-                case .as, .in, .other: break
-                }
-                (previous, wasTable) = (token, isTable)
-            }
-            while !outerGroups.isEmpty { close() }
-            parts[0].size = size
-            parts[0].depth = group.depth
-            length = tokens.next - start
-        }
-
-        /// Returns whether the text begins with these words, which are in lower case.
-        func begins(with words: String...) -> Bool {
-            names.starts(with: words) { $0.key.elementsEqual($1.utf8) }
-        }
-
-        @discardableResult
-        private mutating func add(_ token: UnsafeBufferPointer<UInt8>, endingAt end: Int) -> [UInt8] {
-            let key = Tokenizer.name(token)
-            names.append(Name(key: key, range: end - token.count..<end, isText: token[0] == UInt8(ascii: "'")))
-            return key
-        }
-
-        private mutating func open(isPart: Bool) {
-            outerGroups.append(group)
-            guard isPart else { return group = Group(part: group.part, isInFrom: group.isInFrom) }
-            parts.append(Part(name: group.name))
-            group = Group(part: parts.count - 1, start: size)
-        }
-
-        private mutating func close() {
-            guard var outer = outerGroups.popLast() else { return }
-            if let start = group.start {
-                (parts[group.part].size, parts[group.part].depth) = (size - start, group.depth)
-            } else {
-                outer.innerDepth = max(outer.innerDepth, group.depth)
-            }
-            group = outer
-        }
+/// The names in an SQL text, and the parts that decide how much work compiling it is. For valid SQL, no number is
+/// too low.
+struct StatementOutline {
+    /// The text outside all common table expressions, or the body of one.
+    struct Part {
+        /// The name of the common table expression.
+        var name: [UInt8] = []
+        /// The number of tokens, with those of inner parts. Each 64 bytes count as one more.
+        var size = 0
+        /// The depth of the syntax tree.
+        var depth = 0
+        var selects = 0
+        /// The names that stand where a table can, in lower case.
+        var tables: [[UInt8]] = []
     }
 
-    private enum Token {
-        case open, close, comma, dot, semicolon, name, other
-        case from, `in`, `as`, select, clause, modifier, collate, create
+    /// A token that can be a name: a word, or anything in quotes.
+    struct Name {
+        /// The token without its quotes, in lower case.
+        let key: [UInt8]
+        /// The place of its bytes in the text.
+        let range: Range<Int>
+        /// Whether it is in single quotes. SQLite takes it for a name only where a value cannot stand.
+        let isText: Bool
     }
 
-    /// Splits a text where SQLite's `sqlite3GetToken` does, as far as names, quotes and comments are concerned.
-    private struct Tokenizer {
-        var next: UnsafePointer<UInt8>
+    /// The text within one pair of parentheses.
+    private struct Group {
+        var part = 0
+        /// The size of the text before the group, if the group is a whole part.
+        var start: Int?
+        var isInFrom = false
+        /// The last name that a common table expression may have.
+        var name: [UInt8] = []
+        /// The tokens since the last comma, and the highest such number.
+        var run = 0
+        var longestRun = 0
+        var innerDepth = 0
+        var collations = 0
 
-        /// Except for `materialized`, these words cannot be names.
-        private static let keywords: [(word: [UInt8], token: Token)] = [
-            ("from", Token.from), ("join", .from), ("in", .in), ("as", .as), ("select", .select), ("values", .select),
-            ("where", .clause), ("group", .clause), ("order", .clause), ("not", .modifier), ("materialized", .modifier),
-            ("collate", .collate), ("create", .create),
-        ].map { (Array($0.utf8), $1) }
+        /// SQLite itself limits the depth of one expression to 1000, but counts anew after each `COLLATE`.
+        var depth: Int { min(longestRun, 1000 * (1 + collations)) + innerDepth }
+    }
 
-        /// Returns a name without its quotes, in lower case. Different names may give the same result.
-        static func name(_ bytes: some Sequence<UInt8>) -> [UInt8] {
-            var name: [UInt8] = []
-            for byte in bytes {
-                if name.count == 64 { break }
-                switch Unicode.Scalar(byte) {
-                case "'", "\"", "`", "[", "]": break
-                case "A"..."Z": name.append(byte | 0x20)
-                default: name.append(byte)
-                }
+    /// The outer text, and then each common table expression.
+    private(set) var parts = [Part()]
+    /// The names, and most keywords.
+    private(set) var names: [Name] = []
+    /// The number of bytes that were read.
+    private(set) var length = 0
+    private var group = Group()
+    private var outerGroups: [Group] = []
+    private var size = 0
+
+    /// Reads a text up to its zero byte, or only its first statement. It stops early if a limit is clearly passed.
+    init(_ text: UnsafePointer<CChar>, isOneStatement: Bool) {
+        let start = UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self)
+        var tokens = Tokenizer(next: start)
+        var (previous, wasTable) = (Token.other, false)
+        // The body of a trigger has semicolons. It lasts until `; END`.
+        var (creates, isInTrigger) = (false, false)
+        while size <= Expansion.maximumSize, let (token, bytes) = tokens.read() {
+            if token == .semicolon, isOneStatement, !isInTrigger {
+                if size == 0 { continue } else { break }
             }
-            return name
+            size += 1 + bytes.count / 64
+            group.run += 1
+            group.longestRun = max(group.longestRun, group.run)
+            var isTable = false
+            switch token {
+            case .open: open(isPart: previous == .as)
+            case .close: close()
+            case .comma: group.run = 0
+            case .from: group.isInFrom = true
+            case .select:
+                add(bytes, endingAt: tokens.next - start)
+                parts[group.part].selects += 1
+                group.isInFrom = false
+            case .clause, .semicolon: group.isInFrom = false
+            case .collate: group.collations += 1
+            case .create:
+                creates = true
+                add(bytes, endingAt: tokens.next - start)
+            case .dot: isTable = wasTable
+            case .name, .modifier:
+                // `AS NOT MATERIALIZED (` is like `AS (`.
+                if token == .modifier, previous == .as { continue }
+                group.name = add(bytes, endingAt: tokens.next - start)
+                if creates, size <= 6, group.name.elementsEqual("trigger".utf8) { isInTrigger = true }
+                if previous == .semicolon, group.name.elementsEqual("end".utf8) { isInTrigger = false }
+                isTable =
+                    previous == .from || previous == .in || previous == .dot && wasTable
+                    || group.isInFrom && (previous == .comma || previous == .open)
+                if isTable { parts[group.part].tables.append(group.name) }
+            case .as, .in, .other: break
+            }
+            (previous, wasTable) = (token, isTable)
         }
+        while !outerGroups.isEmpty { close() }
+        parts[0].size = size
+        parts[0].depth = group.depth
+        length = tokens.next - start
+    }
 
-        mutating func read() -> (Token, UnsafeBufferPointer<UInt8>)? {
-            while next.pointee != 0 {
-                let start = next
-                guard let token = advance() else { continue }
-                return (token, UnsafeBufferPointer(start: start, count: next - start))
+    /// Returns whether the text begins with these words, which are in lower case.
+    func begins(with words: String...) -> Bool {
+        names.starts(with: words) { $0.key.elementsEqual($1.utf8) }
+    }
+
+    @discardableResult
+    private mutating func add(_ token: UnsafeBufferPointer<UInt8>, endingAt end: Int) -> [UInt8] {
+        let key = Tokenizer.name(token)
+        names.append(Name(key: key, range: end - token.count..<end, isText: token[0] == UInt8(ascii: "'")))
+        return key
+    }
+
+    private mutating func open(isPart: Bool) {
+        outerGroups.append(group)
+        guard isPart else { return group = Group(part: group.part, isInFrom: group.isInFrom) }
+        parts.append(Part(name: group.name))
+        group = Group(part: parts.count - 1, start: size)
+    }
+
+    private mutating func close() {
+        guard var outer = outerGroups.popLast() else { return }
+        if let start = group.start {
+            (parts[group.part].size, parts[group.part].depth) = (size - start, group.depth)
+        } else {
+            outer.innerDepth = max(outer.innerDepth, group.depth)
+        }
+        group = outer
+    }
+}
+
+private enum Token {
+    case open, close, comma, dot, semicolon, name, other
+    case from, `in`, `as`, select, clause, modifier, collate, create
+}
+
+/// Splits a text where SQLite's `sqlite3GetToken` does, as far as names, quotes and comments are concerned.
+private struct Tokenizer {
+    var next: UnsafePointer<UInt8>
+
+    /// Except for `materialized`, these words cannot be names.
+    private static let keywords: [(word: [UInt8], token: Token)] = [
+        ("from", Token.from), ("join", .from), ("in", .in), ("as", .as), ("select", .select), ("values", .select),
+        ("where", .clause), ("group", .clause), ("order", .clause), ("not", .modifier), ("materialized", .modifier),
+        ("collate", .collate), ("create", .create),
+    ].map { (Array($0.utf8), $1) }
+
+    /// Returns a name without its quotes, in lower case. Different names may give the same result.
+    static func name(_ bytes: some Sequence<UInt8>) -> [UInt8] {
+        var name: [UInt8] = []
+        for byte in bytes {
+            if name.count == 64 { break }
+            switch Unicode.Scalar(byte) {
+            case "'", "\"", "`", "[", "]": break
+            case "A"..."Z": name.append(byte | 0x20)
+            default: name.append(byte)
             }
+        }
+        return name
+    }
+
+    mutating func read() -> (Token, UnsafeBufferPointer<UInt8>)? {
+        while next.pointee != 0 {
+            let start = next
+            guard let token = advance() else { continue }
+            return (token, UnsafeBufferPointer(start: start, count: next - start))
+        }
+        return nil
+    }
+
+    private var character: Unicode.Scalar { Unicode.Scalar(next.pointee) }
+
+    private mutating func skip(while matches: (Unicode.Scalar) -> Bool) {
+        while next.pointee != 0, matches(character) { next += 1 }
+    }
+
+    @discardableResult
+    private mutating func skip(_ expected: Unicode.Scalar) -> Bool {
+        guard character == expected else { return false }
+        next += 1
+        return true
+    }
+
+    /// Moves behind a token; returns nil for a space or a comment.
+    private mutating func advance() -> Token? {
+        let (start, first) = (next, character)
+        next += 1
+        switch first {
+        case "(": return .open
+        case ")": return .close
+        case ",": return .comma
+        case ".": return .dot
+        case ";": return .semicolon
+        case _ where Self.isSpace(first): return nil
+        case "\u{EF}" where next[0] == 0xBB && next[1] == 0xBF:
+            next += 2
             return nil
+        case "-" where skip("-"):
+            skip { $0 != "\n" }
+            return nil
+        case "/" where skip("*"):
+            repeat { skip { $0 != "*" } } while skip("*") && !skip("/")
+            return nil
+        case "'", "\"", "`", "[":
+            let end = first == "[" ? "]" : first
+            repeat { skip { $0 != end } } while skip(end) && first != "[" && skip(end)
+            return .name
+        case "$", "@", ":", "#":
+            skip { Self.isPartOfName($0) || $0 == ":" }
+            // A parameter may have a suffix in the style of Tcl.
+            if skip("(") {
+                skip { !Self.isSpace($0) && $0 != ")" }
+                skip(")")
+            }
+        case "0" where skip("x") || skip("X"): skip { $0.isASCII && $0.properties.isASCIIHexDigit }
+        case "0"..."9", "?": skip { $0 >= "0" && $0 <= "9" }
+        case _ where Self.isPartOfName(first):
+            skip(while: Self.isPartOfName)
+            let word = UnsafeBufferPointer(start: start, count: next - start)
+            let keyword = Self.keywords.first {
+                $0.word.count == word.count && $0.word.elementsEqual(word) { $0 == $1 | 0x20 }
+            }
+            return keyword?.token ?? .name
+        default: break
         }
+        return .other
+    }
 
-        private var character: Unicode.Scalar { Unicode.Scalar(next.pointee) }
+    private static func isSpace(_ character: Unicode.Scalar) -> Bool {
+        character == " " || character >= "\t" && character <= "\r"
+    }
 
-        private mutating func skip(while matches: (Unicode.Scalar) -> Bool) {
-            while next.pointee != 0, matches(character) { next += 1 }
-        }
+    private static func isPartOfName(_ character: Unicode.Scalar) -> Bool {
+        let lower = character.value | 0x20
+        return lower >= 0x61 && lower <= 0x7A || character >= "0" && character <= "9" || character == "_"
+            || character == "$" || !character.isASCII
+    }
+}
 
-        @discardableResult
-        private mutating func skip(_ expected: Unicode.Scalar) -> Bool {
-            guard character == expected else { return false }
-            next += 1
+extension StatementOutline {
+    /// Returns a name in the form that ``Part/tables`` has.
+    static func key(_ name: UnsafeRawBufferPointer) -> [UInt8] { Tokenizer.name(name) }
+
+    /// Returns whether each statement of a text is a `DELETE`, a `DROP`, or a part of their frame.
+    static func onlyDeletes(_ text: String) -> Bool {
+        text.withCString { text in
+            var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
+            var (previous, depth, isInWith) = (Token.semicolon, 0, false)
+            while let (token, bytes) = tokens.read() {
+                defer { previous = token }
+                // The verb follows the last common table expression.
+                let endsWith = isInWith && depth == 0 && previous == .close && token != .comma && token != .as
+                depth += token == .open ? 1 : token == .close ? -1 : 0
+                guard endsWith || previous == .semicolon && token != .semicolon else { continue }
+                let verb = String(decoding: bytes, as: UTF8.self).lowercased()
+                guard ["delete", "drop", "with", "begin", "commit", "end", "pragma"].contains(verb) else {
+                    return false
+                }
+                isInWith = verb == "with"
+            }
             return true
         }
-
-        /// Moves behind a token; returns nil for a space or a comment.
-        private mutating func advance() -> Token? {
-            let (start, first) = (next, character)
-            next += 1
-            switch first {
-            case "(": return .open
-            case ")": return .close
-            case ",": return .comma
-            case ".": return .dot
-            case ";": return .semicolon
-            case _ where Self.isSpace(first): return nil
-            case "\u{EF}" where next[0] == 0xBB && next[1] == 0xBF:
-                next += 2
-                return nil
-            case "-" where skip("-"):
-                skip { $0 != "\n" }
-                return nil
-            case "/" where skip("*"):
-                repeat { skip { $0 != "*" } } while skip("*") && !skip("/")
-                return nil
-            case "'", "\"", "`", "[":
-                let end = first == "[" ? "]" : first
-                repeat { skip { $0 != end } } while skip(end) && first != "[" && skip(end)
-                return .name
-            case "$", "@", ":", "#":
-                skip { Self.isPartOfName($0) || $0 == ":" }
-                // A parameter may have a suffix in the style of Tcl.
-                if skip("(") {
-                    skip { !Self.isSpace($0) && $0 != ")" }
-                    skip(")")
-                }
-            case "0" where skip("x") || skip("X"): skip { $0.isASCII && $0.properties.isASCIIHexDigit }
-            case "0"..."9", "?": skip { $0 >= "0" && $0 <= "9" }
-            case _ where Self.isPartOfName(first):
-                skip(while: Self.isPartOfName)
-                let word = UnsafeBufferPointer(start: start, count: next - start)
-                let keyword = Self.keywords.first {
-                    $0.word.count == word.count && $0.word.elementsEqual(word) { $0 == $1 | 0x20 }
-                }
-                return keyword?.token ?? .name
-            default: break
-            }
-            return .other
-        }
-
-        private static func isSpace(_ character: Unicode.Scalar) -> Bool {
-            character == " " || character >= "\t" && character <= "\r"
-        }
-
-        private static func isPartOfName(_ character: Unicode.Scalar) -> Bool {
-            let lower = character.value | 0x20
-            return lower >= 0x61 && lower <= 0x7A || character >= "0" && character <= "9" || character == "_"
-                || character == "$" || !character.isASCII
-        }
     }
-
-    extension StatementOutline {
-        /// Returns a name in the form that ``Part/tables`` has.
-        static func key(_ name: UnsafeRawBufferPointer) -> [UInt8] { Tokenizer.name(name) }
-
-        /// Returns whether each statement of a text is a `DELETE`, a `DROP`, or a part of their frame.
-        static func onlyDeletes(_ text: String) -> Bool {
-            text.withCString { text in
-                var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
-                var (previous, depth, isInWith) = (Token.semicolon, 0, false)
-                while let (token, bytes) = tokens.read() {
-                    defer { previous = token }
-                    // The verb follows the last common table expression.
-                    let endsWith = isInWith && depth == 0 && previous == .close && token != .comma && token != .as
-                    depth += token == .open ? 1 : token == .close ? -1 : 0
-                    guard endsWith || previous == .semicolon && token != .semicolon else { continue }
-                    let verb = String(decoding: bytes, as: UTF8.self).lowercased()
-                    guard ["delete", "drop", "with", "begin", "commit", "end", "pragma"].contains(verb) else {
-                        return false
-                    }
-                    isInWith = verb == "with"
-                }
-                return true
-            }
-        }
-    }
+}
 #endif

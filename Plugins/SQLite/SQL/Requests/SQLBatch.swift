@@ -1,37 +1,37 @@
 #if SQLite
-    import Glibc
+import Glibc
 
-    /// A command of the state machine `sql`: statements that are one transaction. If one fails, none has an effect.
+/// A command of the state machine `sql`: statements that are one transaction. If one fails, none has an effect.
+///
+/// In JSON it is `{"statements":[…]}`, with an optional `"time"`.
+public struct SQLBatch: Hashable, Sendable {
+    public var statements: [SQLStatement]
+    /// The time that `'now'` and `CURRENT_TIMESTAMP` have on every member, in milliseconds since 1970.
+    public var time: Int64
+
+    /// Creates a transaction.
     ///
-    /// In JSON it is `{"statements":[…]}`, with an optional `"time"`.
-    public struct SQLBatch: Hashable, Sendable {
-        public var statements: [SQLStatement]
-        /// The time that `'now'` and `CURRENT_TIMESTAMP` have on every member, in milliseconds since 1970.
-        public var time: Int64
-
-        /// Creates a transaction.
-        ///
-        /// - Parameter time: Nil for the wall clock of this host.
-        public init(_ statements: [SQLStatement], time: Int64? = nil) {
-            self.statements = statements
-            self.time = time ?? Self.now
-        }
-
-        private static var now: Int64 {
-            var time = timespec()
-            clock_gettime(CLOCK_REALTIME, &time)
-            return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec / 1_000_000)
-        }
+    /// - Parameter time: Nil for the wall clock of this host.
+    public init(_ statements: [SQLStatement], time: Int64? = nil) {
+        self.statements = statements
+        self.time = time ?? Self.now
     }
 
-    extension SQLBatch: Codable {
-        private enum CodingKeys: CodingKey { case statements, time }
-
-        public init(from decoder: any Decoder) throws {
-            let container = try decoder.container(keyedBy: CodingKeys.self)
-            self.init(
-                try container.decode([SQLStatement].self, forKey: .statements),
-                time: try container.decodeIfPresent(Int64.self, forKey: .time))
-        }
+    private static var now: Int64 {
+        var time = timespec()
+        clock_gettime(CLOCK_REALTIME, &time)
+        return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec / 1_000_000)
     }
+}
+
+extension SQLBatch: Codable {
+    private enum CodingKeys: CodingKey { case statements, time }
+
+    public init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        self.init(
+            try container.decode([SQLStatement].self, forKey: .statements),
+            time: try container.decodeIfPresent(Int64.self, forKey: .time))
+    }
+}
 #endif

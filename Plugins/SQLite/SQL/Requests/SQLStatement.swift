@@ -1,67 +1,67 @@
 #if SQLite
-    /// The text of an SQL statement, with its parameters.
-    ///
-    /// ```swift
-    /// SQLStatement("INSERT INTO user (name, age) VALUES (?, ?)", ["Ada", 36])
-    /// SQLStatement("SELECT age FROM user WHERE name = :name", named: ["name": "Ada"])
-    /// ```
-    ///
-    /// The text may have several statements, separated by semicolons. Each has its own ``SQLResult``, and takes the
-    /// positional parameters that the statements before it have left. Between `BEGIN` and `COMMIT`, statements without
-    /// rows that follow each other share one result.
-    ///
-    /// In JSON it is the text alone, or `{"sql":"…","parameters":[…],"named":{…}}`.
-    public struct SQLStatement: Hashable, Sendable {
-        public var sql: String
-        /// The values of `?` and `?NUMBER`. All of them must be used.
-        public var parameters: [SQLValue]
-        /// The values of `:name`, `@name` and `$name`, by the name without its first character.
-        public var named: [String: SQLValue]
+/// The text of an SQL statement, with its parameters.
+///
+/// ```swift
+/// SQLStatement("INSERT INTO user (name, age) VALUES (?, ?)", ["Ada", 36])
+/// SQLStatement("SELECT age FROM user WHERE name = :name", named: ["name": "Ada"])
+/// ```
+///
+/// The text may have several statements, separated by semicolons. Each has its own ``SQLResult``, and takes the
+/// positional parameters that the statements before it have left. Between `BEGIN` and `COMMIT`, statements without
+/// rows that follow each other share one result.
+///
+/// In JSON it is the text alone, or `{"sql":"…","parameters":[…],"named":{…}}`.
+public struct SQLStatement: Hashable, Sendable {
+    public var sql: String
+    /// The values of `?` and `?NUMBER`. All of them must be used.
+    public var parameters: [SQLValue]
+    /// The values of `:name`, `@name` and `$name`, by the name without its first character.
+    public var named: [String: SQLValue]
 
-        public init(_ sql: String, _ parameters: [SQLValue] = [], named: [String: SQLValue] = [:]) {
-            self.sql = sql
-            self.parameters = parameters
-            self.named = named
+    public init(_ sql: String, _ parameters: [SQLValue] = [], named: [String: SQLValue] = [:]) {
+        self.sql = sql
+        self.parameters = parameters
+        self.named = named
+    }
+}
+
+/// A literal cannot interpolate values, so that they are passed as parameters.
+extension SQLStatement: ExpressibleByStringLiteral {
+    public init(stringLiteral sql: String) { self.init(sql) }
+}
+
+extension SQLStatement: Codable {
+    private enum CodingKeys: CodingKey { case sql, parameters, named }
+
+    public init(from decoder: any Decoder) throws {
+        if let sql = try? decoder.singleValueContainer().decode(String.self) {
+            self.init(sql)
+            return
         }
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        self.init(
+            try container.decode(String.self, forKey: .sql),
+            try container.decodeIfPresent([SQLValue].self, forKey: .parameters) ?? [],
+            named: try container.decodeIfPresent([String: SQLValue].self, forKey: .named) ?? [:])
     }
+}
 
-    /// A literal cannot interpolate values, so that they are passed as parameters.
-    extension SQLStatement: ExpressibleByStringLiteral {
-        public init(stringLiteral sql: String) { self.init(sql) }
+/// The outcome of one statement.
+public struct SQLResult: Hashable, Sendable, Codable {
+    /// The names of the columns; empty for a statement that returns no rows.
+    public var columns: [String]
+    /// The rows, each with a value for every column.
+    public var rows: [[SQLValue]]
+    /// The number of rows that the statement has inserted, updated or deleted, without the work of triggers.
+    public var changes: Int
+    /// The value of `last_insert_rowid()` after the statement. It is 0 at the start of each batch.
+    public var lastRowID: Int64
+
+    public init(columns: [String] = [], rows: [[SQLValue]] = [], changes: Int = 0, lastRowID: Int64 = 0) {
+        self.columns = columns
+        self.rows = rows
+        self.changes = changes
+        self.lastRowID = lastRowID
     }
-
-    extension SQLStatement: Codable {
-        private enum CodingKeys: CodingKey { case sql, parameters, named }
-
-        public init(from decoder: any Decoder) throws {
-            if let sql = try? decoder.singleValueContainer().decode(String.self) {
-                self.init(sql)
-                return
-            }
-            let container = try decoder.container(keyedBy: CodingKeys.self)
-            self.init(
-                try container.decode(String.self, forKey: .sql),
-                try container.decodeIfPresent([SQLValue].self, forKey: .parameters) ?? [],
-                named: try container.decodeIfPresent([String: SQLValue].self, forKey: .named) ?? [:])
-        }
-    }
-
-    /// The outcome of one statement.
-    public struct SQLResult: Hashable, Sendable, Codable {
-        /// The names of the columns; empty for a statement that returns no rows.
-        public var columns: [String]
-        /// The rows, each with a value for every column.
-        public var rows: [[SQLValue]]
-        /// The number of rows that the statement has inserted, updated or deleted, without the work of triggers.
-        public var changes: Int
-        /// The value of `last_insert_rowid()` after the statement. It is 0 at the start of each batch.
-        public var lastRowID: Int64
-
-        public init(columns: [String] = [], rows: [[SQLValue]] = [], changes: Int = 0, lastRowID: Int64 = 0) {
-            self.columns = columns
-            self.rows = rows
-            self.changes = changes
-            self.lastRowID = lastRowID
-        }
-    }
+}
 #endif
