@@ -26,7 +26,7 @@ let etcdProtocols: [Target.Dependency] = [
 ]
 let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
-let sockets: [Target.Dependency] = ["RaftSockets", "RaftTLS", nioCore, nioPosix]
+let sockets: [Target.Dependency] = ["RaftNetwork", nioCore, nioPosix]
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
@@ -55,8 +55,7 @@ let sources: [Target] = [
 
     // Network.
     module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum", deque]),
-    module("RaftSockets", ["RaftCore", "RaftPlatform", nioCore]),
-    module("RaftTLS", core + ["RaftPlatform", nioCore] + nioSSL),
+    module("RaftNetwork", core + ["RaftPlatform", nioCore, nioPosix] + nioSSL),
 
     // Observation.
     module("RaftTracing", ["RaftPlatform", logging, tracing]),
@@ -113,7 +112,7 @@ let sources: [Target] = [
 ]
 
 /// The modules that only other modules of this package import.
-let hidden = ["RaftPlatform", "RaftSockets", "RaftTLS", "CRaftChecksum", "CRaftProcess", "CRaftCrashRecorder"]
+let hidden = ["RaftPlatform", "RaftNetwork", "CRaftChecksum", "CRaftProcess", "CRaftCrashRecorder"]
 
 // MARK: What only developers build
 
@@ -127,7 +126,7 @@ let development: [Target] = [
         "raft-check",
         core + [
             "RaftProof", "RaftSimulation", "RaftTesting", "RaftClient", "RaftKeyValue", "RaftTransportUnix",
-            "RaftSockets", "RaftProcesses", "CRaftChecksum", arguments, nioCore,
+            "RaftNetwork", "RaftProcesses", "CRaftChecksum", arguments, nioCore,
         ], in: "Tools/raft-check"),
     program(
         "raft-bench",
@@ -163,7 +162,7 @@ let development: [Target] = [
     tests(
         "RaftTransportUnixTests", ["RaftTransportUnix", "TCPTransportExample", "RaftProof", "TestHelpers"],
         exclude: ["Golden"]),
-    tests("RaftTLSTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
+    tests("RaftNetworkTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftTracingTests", ["RaftTracingJournald", "RaftTracingSpans", "TestHelpers"]),
     tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
     tests("RaftServiceTests", ["RaftService", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", metricsTestKit]),

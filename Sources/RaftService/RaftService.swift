@@ -2,7 +2,7 @@ import CoreMetrics
 import NIOCore
 import NIOPosix
 import RaftMetricsExport
-package import RaftTLS
+package import RaftNetwork
 package import Synchronization
 
 /// Runs a node as a part of a server: forms the cluster, serves `raftctl`, and hands leadership over at the end.

@@ -1,7 +1,7 @@
 package import NIOCore
 package import RaftCore
 package import RaftMembership
-package import RaftTLS
+package import RaftNetwork
 import Synchronization
 
 /// Carries envelopes between members over the connections that a ``ChannelProvider`` makes. <doc:WireFormat> describes

@@ -1,5 +1,5 @@
 public import RaftCore
-import RaftTLS
+import RaftNetwork
 
 extension TransportProvider {
     /// Unix domain sockets and TCP, as in `.unix(listeningOn: "unix:counter/1.sock")`.

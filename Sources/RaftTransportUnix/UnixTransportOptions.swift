@@ -1,5 +1,5 @@
 public import RaftCore
-package import RaftTLS
+package import RaftNetwork
 
 /// Options of the transport over Unix domain sockets and TCP. The defaults suit a cluster on one host.
 public struct UnixTransportOptions: Sendable {

@@ -2,8 +2,8 @@ import Foundation
 import Glibc
 import RaftClient
 import RaftCore
+import RaftNetwork
 import RaftProcesses
-import RaftSockets
 import Testing
 
 extension RealProcesses {

@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 import Synchronization
 import Testing
 

@@ -2,7 +2,7 @@ import NIOCore
 import NIOPosix
 import RaftCore
 import RaftMembership
-import RaftSockets
+import RaftNetwork
 import RaftTracing
 import TestHelpers
 import Testing

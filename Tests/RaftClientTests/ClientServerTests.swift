@@ -2,9 +2,9 @@ import Glibc
 import NIOCore
 import NIOPosix
 import RaftCore
-import RaftMembership
 import RaftDaemon
-import RaftSockets
+import RaftMembership
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 import TestHelpers

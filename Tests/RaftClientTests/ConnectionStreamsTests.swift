@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import RaftClient
 import RaftCore
-import RaftTLS
+import RaftNetwork
 import Testing
 
 @testable import RaftService

@@ -1,7 +1,7 @@
 import NIOCore
 import RaftCore
 import RaftMembership
-import RaftSockets
+import RaftNetwork
 import RaftTracing
 import TestHelpers
 import Testing

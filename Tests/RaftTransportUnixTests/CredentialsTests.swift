@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 import RaftCore
 import RaftMembership
-import RaftSockets
+import RaftNetwork
 import TestHelpers
 import Testing
 

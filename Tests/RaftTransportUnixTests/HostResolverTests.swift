@@ -1,5 +1,5 @@
 import RaftCore
-import RaftSockets
+import RaftNetwork
 import RaftPlatform
 import Synchronization
 import Testing

@@ -1,6 +1,6 @@
 import NIOCore
 import RaftCore
-import RaftSockets
+import RaftNetwork
 import Synchronization
 
 /// The addresses at which a client asks while it knows no leader, and the one that it asks first. Use it only on its

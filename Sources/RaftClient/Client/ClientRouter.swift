@@ -1,7 +1,6 @@
 import NIOCore
 package import RaftCore
-import RaftSockets
-import RaftTLS
+import RaftNetwork
 
 /// The way of a request to a node. Each route has a connection of its own.
 struct ClientRoute: Hashable {

@@ -2,8 +2,7 @@ public import NIOCore
 public import NIOPosix
 public import RaftCore
 public import RaftMembership
-import RaftSockets
-import RaftTLS
+import RaftNetwork
 public import RaftTracing
 import Synchronization
 

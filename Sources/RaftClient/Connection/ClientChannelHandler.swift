@@ -1,6 +1,6 @@
 import NIOCore
 import RaftCore
-import RaftTLS
+import RaftNetwork
 
 /// The client's side of a connection: sends the hello and requests, and receives answers. Use it only on its event
 /// loop.

@@ -2,7 +2,7 @@ import Glibc
 package import NIOCore
 package import RaftCore
 import RaftMembership
-package import RaftTLS
+package import RaftNetwork
 
 /// A connection to one node, with callbacks. `RaftClient` is built on it, and load generators use it directly.
 ///

@@ -1,8 +1,7 @@
 import NIOCore
 import NIOPosix
 import RaftCore
-import RaftSockets
-import RaftTLS
+import RaftNetwork
 
 /// Opens sockets to nodes.
 enum ClientConnector {

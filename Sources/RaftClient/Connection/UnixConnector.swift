@@ -1,6 +1,6 @@
 import Glibc
 import RaftCore
-import RaftSockets
+import RaftNetwork
 
 /// Connects to the Unix domain sockets of nodes.
 enum UnixConnector {

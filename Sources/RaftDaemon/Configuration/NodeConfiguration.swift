@@ -1,6 +1,6 @@
 package import RaftCore
 package import RaftMembership
-import RaftTLS
+import RaftNetwork
 package import RaftTracing
 
 /// The settings of a node. They are checked completely before the node opens any file or socket.

@@ -1,6 +1,6 @@
 import RaftClient
 import RaftCore
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 
 extension ConfigurationTable {

@@ -1,6 +1,6 @@
 import RaftCore
+import RaftNetwork
 import RaftService
-import RaftTLS
 import RaftTracing
 
 /// The settings of a gateway for which the daemon listens.

@@ -1,6 +1,6 @@
 import NIOCore
 import RaftCore
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 

@@ -1,7 +1,7 @@
 import NIOCore
 import NIOPosix
 public import RaftCore
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 public import ServiceLifecycle

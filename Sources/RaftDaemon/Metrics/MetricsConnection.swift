@@ -1,9 +1,9 @@
 import NIOCore
 import NIOHTTP1
 import RaftMetricsExport
+import RaftNetwork
 import RaftPlatform
 import RaftService
-import RaftTLS
 
 /// A connection of a probe, a collector or a browser. It serves one request and is then closed. Used on its event loop.
 final class MetricsConnection: ChannelInboundHandler {

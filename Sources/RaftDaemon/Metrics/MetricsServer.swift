@@ -1,6 +1,6 @@
 import NIOCore
 package import RaftCore
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 

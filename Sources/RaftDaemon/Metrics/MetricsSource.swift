@@ -1,7 +1,7 @@
 import RaftCore
 import RaftMetricsExport
+import RaftNetwork
 import RaftService
-import RaftTLS
 
 /// The node behind a metrics server. No function blocks.
 struct MetricsSource: Sendable {

@@ -1,6 +1,6 @@
 public import RaftCore
 public import RaftMembership
-package import RaftTLS
+package import RaftNetwork
 public import RaftTracing
 
 /// The settings of a module, and the node that it is a part of.

@@ -1,7 +1,7 @@
 package import RaftCore
 import RaftFiles
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 package import RaftTracing
 import RaftTransportUnix
 import ServiceLifecycle

@@ -1,5 +1,5 @@
 import Glibc
-import RaftSockets
+import RaftNetwork
 
 /// The datagram socket on which a service manager receives the messages of sd_notify(3), a few lines of text each. The
 /// protocol is small and stable, so the node does not need a library for it.

@@ -1,7 +1,7 @@
 import RaftClient
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 
 // Passes each request to the service that answers it.
 extension ClientConnection {

@@ -3,8 +3,7 @@ import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
-import RaftSockets
-import RaftTLS
+import RaftNetwork
 import RaftTransportUnix
 
 /// The node's end of one client connection: reads the hello and requests, and writes answers. Used on its event loop.

@@ -2,7 +2,7 @@ package import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 

@@ -2,7 +2,7 @@ package import NIOCore
 import RaftClient
 package import RaftCore
 import RaftMembership
-package import RaftTLS
+package import RaftNetwork
 package import RaftTracing
 import RaftTransportUnix
 import Synchronization

@@ -1,6 +1,6 @@
 import NIOCore
 import RaftCore
-import RaftSockets
+import RaftNetwork
 
 /// The client sessions (rule W4) that clients of this node have opened and use.
 ///

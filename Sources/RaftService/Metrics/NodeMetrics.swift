@@ -1,8 +1,8 @@
 import RaftClient
 package import RaftCore
 package import RaftMetricsExport
+import RaftNetwork
 import RaftPlatform
-import RaftTLS
 import RaftTracing
 
 /// All metrics of a node: those of its `Raft`, its clients and its process. Can be used on any thread. It calls back on

@@ -1,7 +1,7 @@
 import NIOCore
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 
 /// Finds out whether a node answers at an address. Sends a greeting that asks which node answers, and the refusal names
 /// it. Asks all addresses of a host name at once, because the name may belong to several nodes. Used on its event loop.

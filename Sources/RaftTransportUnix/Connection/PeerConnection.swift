@@ -1,7 +1,7 @@
 import NIOCore
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 
 /// One connection to another member: greeting, frames in, frames out. Used on its event loop.
 final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, FrameConnection {

@@ -1,7 +1,7 @@
 import NIOCore
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 
 /// Opens a connection over which this node relays the requests of its clients to another member. Used on its event
 /// loop.

@@ -1,7 +1,7 @@
 import NIOCore
 import NIOPosix
+import RaftNetwork
 import RaftProcesses
-import RaftSockets
 
 /// A relay between real nodes, which can cut one direction of one link without help from the nodes. Each node is
 /// reached at a socket of the relay. The relay connects to the node's own socket, and copies bytes in both directions.

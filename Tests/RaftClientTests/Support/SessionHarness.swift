@@ -2,7 +2,7 @@ import NIOCore
 import NIOEmbedded
 import RaftClient
 import RaftCore
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 
 @testable import RaftDaemon

@@ -1,6 +1,6 @@
 import Glibc
 import RaftCore
-import RaftSockets
+import RaftNetwork
 import RaftPlatform
 import RaftTransportUnix
 import Synchronization

@@ -3,7 +3,7 @@ import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
-import RaftSockets
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 import TestHelpers

@@ -1,5 +1,5 @@
 import Glibc
-import RaftSockets
+import RaftNetwork
 
 /// A connection to a Unix socket that never blocks.
 final class RawSocket {

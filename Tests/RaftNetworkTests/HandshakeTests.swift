@@ -5,7 +5,7 @@ import NIOPosix
 import NIOSSL
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 import RaftTransportUnix
 import Synchronization
 import TestHelpers

@@ -2,8 +2,6 @@ import Glibc
 package import NIOCore
 import NIOPosix
 package import RaftCore
-import RaftSockets
-package import RaftTLS
 package import RaftTracing
 
 /// Opens listening sockets, for members and for clients.

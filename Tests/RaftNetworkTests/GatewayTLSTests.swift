@@ -8,7 +8,7 @@ import TestHelpers
 import Testing
 
 @testable import RaftDaemon
-@testable import RaftTLS
+@testable import RaftNetwork
 
 @Suite("A gateway of a daemon with certificates", .timeLimit(.minutes(1)))
 struct GatewayTLSTests {

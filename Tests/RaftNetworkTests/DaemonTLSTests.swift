@@ -4,7 +4,7 @@ import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 import TestHelpers

@@ -2,7 +2,7 @@
 import NIOCore
 import NIOPosix
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 import RaftTesting
 import RaftTracing
 import Synchronization

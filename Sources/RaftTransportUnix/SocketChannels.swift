@@ -2,8 +2,7 @@ import NIOCore
 import NIOPosix
 import RaftCore
 import RaftMembership
-import RaftSockets
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 
 /// Unix domain sockets and TCP: the built-in ``ChannelProvider``.

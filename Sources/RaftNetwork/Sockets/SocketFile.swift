@@ -1,7 +1,6 @@
 import Glibc
 import NIOCore
 import RaftCore
-import RaftSockets
 import Synchronization
 
 /// A socket file and the lock under which it was made.

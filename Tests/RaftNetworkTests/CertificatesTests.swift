@@ -1,5 +1,5 @@
 import RaftCore
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 import TestHelpers
 import Testing

@@ -3,7 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Testing
 
-@testable import RaftTLS
+@testable import RaftNetwork
 
 @Suite("Large writes over TLS")
 struct WriteSplitterTests {

@@ -3,7 +3,7 @@ import NIOCore
 import NIOPosix
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 import RaftTracing
 import TestHelpers
 import Testing

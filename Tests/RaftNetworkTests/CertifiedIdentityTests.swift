@@ -1,6 +1,6 @@
 import RaftCore
 import RaftMembership
-import RaftTLS
+import RaftNetwork
 import Testing
 
 @Suite("The owner of a certificate")
