@@ -59,25 +59,23 @@ let sources: [Target] = [
 
     // Observation.
     module("RaftTracing", ["RaftPlatform", logging, tracing]),
-    module("RaftTracingSpans", ["RaftTracing", "RaftPlatform", tracing]),
     module("RaftTracingJournald", ["RaftTracing", "RaftPlatform"], c: "CSystemd", if: "Journald"),
     .systemLibrary(
         name: "CSystemd", path: "Sources/RaftTracingJournald/CSystemd", pkgConfig: "libsystemd",
         providers: [.apt(["libsystemd-dev"])]),
-    module("RaftMetricsExport", ["RaftCore", "RaftMembership", metrics]),
 
     // The client, a node in a server, the daemon, and the programs.
     module("RaftClient", core + sockets + ["CRaftChecksum"]),
     module(
         "RaftService",
         core + sockets + [
-            "RaftMetricsExport", "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
+            "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             deque, metrics, lifecycle, signals, logging,
         ]),
     module(
         "RaftDaemon",
         core + sockets + [
-            "RaftService", "RaftTracingJournald", "RaftTracingSpans", "RaftMetricsExport", "RaftMemory", "RaftFiles",
+            "RaftService", "RaftTracingJournald", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, yams,
         ]),
@@ -85,7 +83,7 @@ let sources: [Target] = [
     program(
         "raftctl",
         core + [
-            "RaftClient", "RaftKeyValue", "RaftSQL", "RaftPlatform", "RaftTracingSpans", "CRaftProcess", arguments,
+            "RaftClient", "RaftKeyValue", "RaftSQL", "RaftPlatform", "CRaftProcess", arguments,
         ],
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
@@ -151,19 +149,19 @@ let development: [Target] = [
     example("MigratingService", ["RaftSQLite", "RaftService"], in: "Tests/MigratingService"),
     example(
         "HTTPService",
-        ["RaftCore", "RaftService", "RaftMetricsExport", nioCore, nioPosix, nioHTTP1, lifecycle, logging],
+        ["RaftCore", "RaftService", nioCore, nioPosix, nioHTTP1, lifecycle, logging],
         in: "Tests/HTTPService"),
     tests("RaftMembershipTests", ["RaftMembership"]),
     tests("RaftCodingTests", ["RaftCoding", "RaftCore"]),
-    tests("RaftCoreTests", ["RaftCore", "RaftMemory", "RaftTracingSpans", "TestHelpers"]),
+    tests("RaftCoreTests", ["RaftCore", "RaftMemory", "TestHelpers"]),
     tests("RaftFilesTests", ["RaftFiles", "FileStorage", "RaftCrashRecorder"]),
-    tests("RaftMemoryTests", ["RaftMemory", "RaftTracingSpans", "TestHelpers"]),
+    tests("RaftMemoryTests", ["RaftMemory", "TestHelpers"]),
     tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
     tests(
         "RaftTransportUnixTests", ["RaftTransportUnix", "TCPTransportExample", "RaftProof", "TestHelpers"],
         exclude: ["Golden"]),
     tests("RaftNetworkTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
-    tests("RaftTracingTests", ["RaftTracingJournald", "RaftTracingSpans", "TestHelpers"]),
+    tests("RaftTracingTests", ["RaftTracingJournald", "TestHelpers"]),
     tests("RaftClientTests", ["RaftDaemon", "raftctl", "TestHelpers", nioEmbedded], exclude: ["Golden"]),
     tests("RaftServiceTests", ["RaftService", "RaftMemory", "RaftTesting", "raftctl", "TestHelpers", metricsTestKit]),
     tests("RaftDaemonTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", metricsTestKit]),

@@ -6,7 +6,7 @@
 set -euo pipefail
 programs=$(cd "${1:?usage: $0 DIRECTORY-OF-PROGRAMS}" && pwd)
 cd "$(dirname "$0")/.."
-guide=Sources/RaftMetricsExport/Documentation.docc/Metrics.md
+guide=Sources/RaftService/Documentation.docc/Metrics.md
 
 command -v curl >/dev/null || scripts/install-packages.sh curl
 # The package is only unpacked, because installing it would start a server.

@@ -1,7 +1,6 @@
 import CoreMetrics
 import NIOCore
 import NIOPosix
-import RaftMetricsExport
 package import RaftNetwork
 package import Synchronization
 

@@ -3,7 +3,6 @@
 
 import Glibc
 import Logging
-import RaftMetricsExport
 import RaftService
 
 @main struct HTTPService {

@@ -3,7 +3,6 @@ import NIOEmbedded
 import RaftClient
 import RaftCore
 import RaftMembership
-import RaftMetricsExport
 import RaftTracing
 import RaftTransportUnix
 import Testing

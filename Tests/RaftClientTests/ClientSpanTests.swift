@@ -1,6 +1,5 @@
 import RaftCore
 import RaftTracing
-import RaftTracingSpans
 import Testing
 import Tracing
 

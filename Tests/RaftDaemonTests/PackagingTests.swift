@@ -6,7 +6,7 @@ import RaftMembership
 import TestHelpers
 import Testing
 
-@testable import RaftMetricsExport
+@testable import RaftService
 
 /// `make check-packaging` checks these files with their real tools, but only before a release.
 @Suite("The files that people deploy")

@@ -2,7 +2,6 @@ import RaftCore
 import RaftMembership
 import RaftMemory
 import RaftTracing
-import RaftTracingSpans
 import Testing
 import Tracing
 

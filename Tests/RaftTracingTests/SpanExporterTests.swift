@@ -1,9 +1,8 @@
 import Foundation
-import RaftTracing
 import TestHelpers
 import Testing
 
-@testable import RaftTracingSpans
+@testable import RaftTracing
 
 @Suite("Span exporters")
 struct SpanExporterTests {

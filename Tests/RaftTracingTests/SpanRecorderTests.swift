@@ -1,10 +1,10 @@
 import Foundation
-import RaftTracing
-@testable import RaftTracingSpans
 import Synchronization
 import TestHelpers
 import Testing
 import Tracing
+
+@testable import RaftTracing
 
 @Suite("Spans are sampled at the start of a trace and exported once")
 struct SpanRecorderTests {

@@ -1,4 +1,4 @@
-package import RaftMetricsExport
+package import RaftService
 
 extension DaemonNode {
     /// All metrics of a node as a Markdown table, for the documentation.

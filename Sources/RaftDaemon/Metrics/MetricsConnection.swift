@@ -1,6 +1,5 @@
 import NIOCore
 import NIOHTTP1
-import RaftMetricsExport
 import RaftNetwork
 import RaftPlatform
 import RaftService

@@ -1,5 +1,4 @@
 import RaftCore
-import RaftMetricsExport
 import RaftNetwork
 import RaftService
 

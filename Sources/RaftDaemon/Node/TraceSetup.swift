@@ -2,7 +2,6 @@ import Glibc
 import RaftMembership
 import RaftTracing
 import RaftTracingJournald
-import RaftTracingSpans
 
 /// Creates a node's tracer from its settings.
 enum TraceSetup {

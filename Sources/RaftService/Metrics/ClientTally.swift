@@ -1,6 +1,5 @@
 import RaftClient
 import RaftCore
-import RaftMetricsExport
 import Synchronization
 
 /// Counts the connections and requests of clients. Written where answers are made, and readable on any thread.

@@ -1,6 +1,5 @@
 import RaftClient
 package import RaftCore
-package import RaftMetricsExport
 import RaftNetwork
 import RaftPlatform
 import RaftTracing

@@ -1,6 +1,5 @@
 import Glibc
 import RaftTracing
-import RaftTracingSpans
 import Synchronization
 
 /// The trace that a command belongs to.

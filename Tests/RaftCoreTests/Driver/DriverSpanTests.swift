@@ -1,6 +1,5 @@
 import RaftMembership
 import RaftTracing
-import RaftTracingSpans
 import Testing
 
 @testable import RaftCore

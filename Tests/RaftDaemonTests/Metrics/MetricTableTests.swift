@@ -1,13 +1,13 @@
 import FoundationEssentials
+import RaftDaemon
 import RaftMembership
 import RaftMemory
-import RaftDaemon
 import RaftTracing
 import TestHelpers
 import Testing
 
 @testable import RaftCore
-@testable import RaftMetricsExport
+@testable import RaftService
 
 @Suite("The table of metrics is complete")
 struct MetricTableTests {
@@ -56,7 +56,7 @@ struct MetricTableTests {
 
     @Test("The documentation has the current table")
     func article() throws {
-        try GeneratedText(section: "metrics", of: "Sources/RaftMetricsExport/Documentation.docc/Metrics.md")
+        try GeneratedText(section: "metrics", of: "Sources/RaftService/Documentation.docc/Metrics.md")
             .expect(DaemonNode.metricsTable)
     }
 

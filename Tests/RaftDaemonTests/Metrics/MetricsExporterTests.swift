@@ -1,13 +1,13 @@
 import CoreMetrics
 import MetricsTestKit
 import RaftCore
+import RaftDaemon
 import RaftMembership
 import RaftMemory
-import RaftDaemon
 import Synchronization
 import Testing
 
-@testable import RaftMetricsExport
+@testable import RaftService
 
 @Suite("Metrics through swift-metrics", .timeLimit(.minutes(1)))
 struct MetricsExporterTests {

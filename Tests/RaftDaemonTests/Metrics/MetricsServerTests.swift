@@ -3,7 +3,6 @@ import RaftCore
 import RaftTracing
 import Testing
 
-@testable import RaftMetricsExport
 @testable import RaftDaemon
 @testable import RaftService
 

@@ -1,7 +1,7 @@
 import RaftCore
 import Testing
 
-@testable import RaftMetricsExport
+@testable import RaftService
 
 @Suite("The text format of Prometheus")
 struct PrometheusTextTests {

@@ -3,7 +3,7 @@ import MetricsTestKit
 import RaftCore
 import RaftMembership
 import RaftMemory
-import RaftMetricsExport
+import RaftService
 import RaftTracing
 import Testing
 

@@ -2,7 +2,7 @@ public import RaftMembership
 
 /// The counts and measurements of a node since its start, and its state at the same moment (rule W5).
 ///
-/// Counters only rise while the node runs, and begin at zero with it. `RaftMetricsExport` publishes all of it.
+/// Counters only rise while the node runs, and begin at zero with it. `RaftService` publishes all of it.
 /// Histograms of durations are in nanoseconds.
 public struct RaftMetrics: Hashable, Sendable {
     /// The state of the node when the rest was read.
