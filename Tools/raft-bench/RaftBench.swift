@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import RaftClient
+import RaftPlatform
 import RaftProcesses
 import RaftTracing
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import RaftClient
+import RaftPlatform
 
 /// The command `raft-check`.
 @main

@@ -2,6 +2,7 @@ import ArgumentParser
 import Dispatch
 import RaftClient
 import RaftCore
+import RaftPlatform
 import RaftProof
 import RaftSimulation
 import Synchronization

@@ -1,5 +1,6 @@
 import ArgumentParser
 import RaftClient
+import RaftPlatform
 
 /// A duration with its unit, such as `5s`.
 struct TimeArgument: ExpressibleByArgument, CustomStringConvertible {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import RaftClient
+import RaftPlatform
 import RaftProcesses
 
 /// A protocol of raftd that can be attacked.

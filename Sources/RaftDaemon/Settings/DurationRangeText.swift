@@ -1,4 +1,5 @@
 import RaftClient
+import RaftPlatform
 
 /// A range of durations as text, such as `150ms..300ms`.
 struct DurationRangeText: LosslessStringConvertible, Hashable, Sendable {

@@ -1,4 +1,5 @@
 import RaftClient
+import RaftPlatform
 
 /// The effective values of all settings. The option `--set` has priority over environment variables, these over the
 /// file, and the file over the defaults.

@@ -1,6 +1,7 @@
 import ArgumentParser
 import RaftClient
 import RaftKeyValue
+import RaftPlatform
 
 /// The command `raftctl store`.
 struct StoreCommand: AsyncParsableCommand {

@@ -1,4 +1,5 @@
 import RaftClient
+import RaftPlatform
 
 /// The values that a setting accepts.
 public struct SettingType: Sendable {

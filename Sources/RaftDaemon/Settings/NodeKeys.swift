@@ -1,6 +1,7 @@
 import RaftClient
 import RaftCore
 import RaftNetwork
+import RaftPlatform
 import RaftTracing
 
 extension ConfigurationTable {
