@@ -106,7 +106,7 @@ let sources: [Target] = [
         "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
         in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
     pluginPart("RaftSQL", ["RaftCore", sqlite], in: "Plugins/SQLite/SQL"),
-    pluginPart("RaftSQLite", ["RaftCore", "RaftCoding", "RaftSQL", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
+    pluginPart("RaftGRDB", ["RaftCore", "RaftCoding", "RaftSQL", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
 
 /// The modules that only other modules of this package import.
@@ -135,7 +135,7 @@ let development: [Target] = [
 
     // The code of the README and of the guides.
     example("CounterExample", ["RaftCore", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Counter"),
-    example("NotesExample", ["RaftSQLite", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Notes"),
+    example("NotesExample", ["RaftGRDB", "RaftStorageLMDB", "RaftTransportUnix"], in: "Examples/Notes"),
     example("CounterDaemon", ["RaftDaemon"], in: "Examples/CounterDaemon"),
     example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
     exampleModule(
@@ -146,7 +146,7 @@ let development: [Target] = [
     // Tests. They also import what their dependencies import.
     module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
     example("FragileDaemon", ["RaftDaemon"], in: "Tests/FragileDaemon"),
-    example("MigratingService", ["RaftSQLite", "RaftService"], in: "Tests/MigratingService"),
+    example("MigratingService", ["RaftGRDB", "RaftService"], in: "Tests/MigratingService"),
     example(
         "HTTPService",
         ["RaftCore", "RaftService", nioCore, nioPosix, nioHTTP1, lifecycle, logging],
@@ -171,7 +171,7 @@ let development: [Target] = [
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftSQLTests", ["RaftSQL", "RaftCrashRecorder", "TestHelpers"]),
-    tests("RaftSQLiteTests", ["RaftSQLite", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(
         name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder", "TestHelpers"],

@@ -15,7 +15,7 @@ from pathlib import Path
 SYSTEM = {"Swift", "Synchronization", "Glibc", "_Concurrency", "Builtin", "Dispatch"}
 # The modules that may import Foundation. Others do not, because it is large.
 FOUNDATION = {"RaftService", "RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check", "RaftProcesses", "RaftKeyValue",
-              "RaftEtcd", "RaftSQLite"}
+              "RaftEtcd", "RaftGRDB"}
 
 IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
 failures = []

@@ -1,9 +1,9 @@
 #if SQLite
-import RaftSQLite
+import RaftGRDB
 import RaftStorageLMDB
 import RaftTransportUnix
 
-struct Notes: SQLiteMachine {
+struct Notes: GRDBApplication {
     static func migrate(_ db: Database, to version: Int) throws {
         try db.execute(sql: "CREATE TABLE note (text TEXT NOT NULL)")
     }
@@ -13,7 +13,7 @@ struct Notes: SQLiteMachine {
 }
 
 let raft = try await Raft.start(
-    SQLiteStore(Notes(), at: "notes/1.sqlite"), as: 1,
+    GRDBMachine(Notes(), at: "notes/1.sqlite"), as: 1,
     storage: .lmdb(at: "notes/1"), transport: .unix(listeningOn: "unix:notes/1.sock"))
 try await raft.bootstrap([1: "unix:notes/1.sock"])
 try await raft.waitForLeader()

@@ -26,7 +26,7 @@ let package = Package(
             name: "Jobs",
             dependencies: [
                 .product(name: "RaftService", package: "swift-raft"),
-                .product(name: "RaftSQLite", package: "swift-raft"),
+                .product(name: "RaftGRDB", package: "swift-raft"),
                 .product(name: "Hummingbird", package: "hummingbird"),
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ],

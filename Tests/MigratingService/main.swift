@@ -5,7 +5,7 @@
 
 #if SQLite
 import Foundation
-import RaftSQLite
+import RaftGRDB
 import RaftService
 
 enum Release: String {
@@ -20,7 +20,7 @@ enum Release: String {
     static let running = Release(rawValue: CommandLine.arguments[1])
 }
 
-struct Library: SQLiteMachine {
+struct Library: GRDBApplication {
     static var version: Int { Release.running == .first ? 1 : 2 }
 
     static func migrate(_ db: Database, to version: Int) throws {
@@ -54,7 +54,7 @@ guard CommandLine.arguments.count == 4, Release.running != nil, let node = UInt6
 let folder = CommandLine.arguments[3]
 let members = Dictionary(uniqueKeysWithValues: (1...3).map { (NodeID($0), "unix:\(folder)/\($0).sock") })
 let raft = try await Raft.start(
-    SQLiteStore(Library(), at: "\(folder)/\(node).sqlite"), as: NodeID(node),
+    GRDBMachine(Library(), at: "\(folder)/\(node).sqlite"), as: NodeID(node),
     storage: .lmdb(at: "\(folder)/\(node)"), transport: .unix(listeningOn: "unix:\(folder)/\(node).sock"))
 for _ in 1...2 {
     Task.detached { [raft] in

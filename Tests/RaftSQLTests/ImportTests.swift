@@ -3,7 +3,7 @@ import RaftCore
 import TestHelpers
 import Testing
 
-@_spi(SQLiteStore) @testable import RaftSQL
+@_spi(GRDBMachine) @testable import RaftSQL
 
 @Suite("Existing databases in the state machine sql")
 struct ImportTests {

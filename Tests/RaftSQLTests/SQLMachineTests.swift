@@ -251,7 +251,7 @@ struct SQLMachineTests {
     @Test("It passes the conformance suite of stored state machines (C5, C13, C14, S11)")
     func conformance() async throws {
         var options = StoredMachineConformanceOptions()
-        // The files are those of `SQLiteStore`, whose tests cut the power in every run.
+        // The files are those of `GRDBMachine`, whose tests cut the power in every run.
         options.recorder = isProving ? .systemCalls : nil
         let table: SQLStatement = "CREATE TABLE IF NOT EXISTS t (a UNIQUE, b DEFAULT (random()), c)"
         let suite = StoredMachineConformance(

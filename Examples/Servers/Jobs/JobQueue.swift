@@ -1,4 +1,4 @@
-import RaftSQLite
+import RaftGRDB
 
 /// A row of the table `job`.
 struct Job: Codable, Equatable, FetchableRecord, PersistableRecord {
@@ -14,7 +14,7 @@ struct Job: Codable, Equatable, FetchableRecord, PersistableRecord {
 }
 
 /// A queue of jobs. A worker claims one, and loses it again unless it completes it in time.
-struct JobQueue: SQLiteMachine {
+struct JobQueue: GRDBApplication {
     enum Command: Codable {
         case enqueue(name: String, payload: String)
         case claim(for: Duration)

@@ -4,7 +4,7 @@
 
 import ArgumentParser
 import Hummingbird
-import RaftSQLite
+import RaftGRDB
 import RaftService  // cluster
 
 @main struct Jobs: AsyncParsableCommand {
@@ -16,7 +16,7 @@ import RaftService  // cluster
     func run() async throws {
         func address(_ node: UInt64) -> String { "unix:\(folder)/\(node).sock" }  // cluster
         let raft = try await Raft.start(  // cluster
-            SQLiteStore(JobQueue(), at: "\(folder)/\(node).sqlite"), as: NodeID(node), cluster: "jobs",  // cluster
+            GRDBMachine(JobQueue(), at: "\(folder)/\(node).sqlite"), as: NodeID(node), cluster: "jobs",  // cluster
             storage: .lmdb(at: "\(folder)/\(node)"), transport: .unix(listeningOn: address(node)))  // cluster
         let members: [NodeID: String] = [1: address(1), 2: address(2), 3: address(3)]  // cluster
 

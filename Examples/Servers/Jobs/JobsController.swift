@@ -1,10 +1,10 @@
 import Hummingbird
-import RaftSQLite
+import RaftGRDB
 import ServiceLifecycle
 
 /// The HTTP interface of the queue. Every process answers every request.
 struct JobsController {
-    let queue: any RaftNode<SQLiteStore<JobQueue>>  // cluster
+    let queue: any RaftNode<GRDBMachine<JobQueue>>  // cluster
     /// The time that a worker has for a job.
     var claimTime = Duration.seconds(30)
 

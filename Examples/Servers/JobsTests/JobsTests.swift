@@ -1,5 +1,5 @@
 import Foundation
-import RaftSQLite
+import RaftGRDB
 import RaftTesting
 import Testing
 
@@ -8,12 +8,12 @@ import Testing
 @Suite("Jobs", .timeLimit(.minutes(1)))
 final class JobsTests {
     private let folder = FileManager.default.temporaryDirectory.appending(path: "jobs-\(UUID())")
-    private let cluster: TestCluster<SQLiteStore<JobQueue>>
+    private let cluster: TestCluster<GRDBMachine<JobQueue>>
     private var controller: JobsController { JobsController(queue: cluster) }
 
     init() throws {
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
-        cluster = TestCluster(SQLiteStore(JobQueue(), at: folder.path + "/jobs.sqlite"))
+        cluster = TestCluster(GRDBMachine(JobQueue(), at: folder.path + "/jobs.sqlite"))
     }
 
     deinit { try? FileManager.default.removeItem(at: folder) }

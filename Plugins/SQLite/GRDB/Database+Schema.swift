@@ -2,7 +2,7 @@
 public import GRDB
 
 extension Database {
-    /// Returns the version of the last migration of a ``SQLiteMachine``; 0 before the first one.
+    /// Returns the version of the last migration of a ``GRDBApplication``; 0 before the first one.
     ///
     /// A read asks for it if it must work with two schemas. A command has it in its entry.
     public func migratedVersion() throws -> Int {

@@ -2,7 +2,7 @@
 import GRDB
 import GRDBSQLite
 import RaftCore
-@_spi(SQLiteStore) import RaftSQL
+@_spi(GRDBMachine) import RaftSQL
 
 /// A connection that GRDB owns.
 ///

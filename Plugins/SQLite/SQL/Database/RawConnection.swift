@@ -10,7 +10,7 @@ func sqliteFunction<Function>(_ name: String, as type: Function.Type) -> Functio
 }
 
 /// A connection that a ``ReplicatedDatabase`` can use: a ``RawConnection``, or one that GRDB owns.
-@_spi(SQLiteStore)
+@_spi(GRDBMachine)
 public protocol DatabaseConnection: AnyObject, Sendable {
     /// The type that the closure of a read gets.
     associatedtype Reader
@@ -33,7 +33,7 @@ extension DatabaseConnection {
 /// A connection on SQLite's C interface. All its errors are of the type ``SQLiteFailure``.
 ///
 /// `@unchecked Sendable`: its owner lends it to one thread at a time.
-@_spi(SQLiteStore)
+@_spi(GRDBMachine)
 public final class RawConnection: DatabaseConnection, @unchecked Sendable {
     public let handle: OpaquePointer
     private var ownsHandle: Bool
@@ -158,7 +158,7 @@ extension String {
 }
 
 /// A prepared statement. Parameters count from 1, and columns from 0.
-@_spi(SQLiteStore)
+@_spi(GRDBMachine)
 public final class RawStatement {
     /// The `sqlite3_stmt` object.
     public let handle: OpaquePointer

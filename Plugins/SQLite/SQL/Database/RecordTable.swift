@@ -2,7 +2,7 @@
 import RaftCore
 
 /// The table in which the framework's records are stored (rule C5).
-@_spi(SQLiteStore)
+@_spi(GRDBMachine)
 public enum RecordTable {
     /// The name of the table. Commands must not use it.
     public static let name = "_raft"

@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// `@unchecked Sendable`: any thread may call ``read(_:)``, which uses only `readers`. All other calls come one at
 /// a time, as that contract says.
-@_spi(SQLiteStore)
+@_spi(GRDBMachine)
 public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
     /// Opens a connection, and gives it the functions that the state machine needs.
     ///

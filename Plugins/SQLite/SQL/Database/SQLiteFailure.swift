@@ -4,7 +4,7 @@ import Glibc
 import RaftCore
 
 /// An error that SQLite has returned.
-@_spi(SQLiteStore)
+@_spi(GRDBMachine)
 public struct SQLiteFailure: Error, CustomStringConvertible {
     /// The extended result code.
     public let code: Int32

@@ -7,7 +7,7 @@ import RaftPlatform
 /// var options = StoredMachineConformanceOptions()
 /// options.recorder = .systemCalls
 /// let suite = StoredMachineConformance(
-///     options: options, make: { directory in SQLiteStore(Jobs(), at: directory + "/jobs.db") },
+///     options: options, make: { directory in GRDBMachine(Jobs(), at: directory + "/jobs.db") },
 ///     command: { random in .enqueue("job \(random.index(below: 9))") },
 ///     state: { db in try String.fetchAll(db, sql: "SELECT name FROM job ORDER BY id") })
 /// try await suite.check().requireConformance()

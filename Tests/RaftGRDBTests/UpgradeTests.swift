@@ -1,6 +1,6 @@
 #if SQLite
+import RaftGRDB
 import RaftMemory
-import RaftSQLite
 import RaftService
 import RaftTesting
 import RaftTracing
@@ -51,7 +51,7 @@ private enum LibraryCommand: Codable {
     case rate
 }
 
-private struct Library<Kind: Release>: SQLiteMachine {
+private struct Library<Kind: Release>: GRDBApplication {
     static var name: String { "Library" }
     static var version: Int { Kind.version }
     static func version(of command: LibraryCommand) -> Int { if case .rate = command { 2 } else { 1 } }
@@ -89,12 +89,12 @@ struct UpgradeTests {
 
     init() throws { directory = try TemporaryDirectory() }
 
-    private func store<Kind: Release>(_: Kind.Type) -> SQLiteStore<Library<Kind>> {
-        SQLiteStore(Library(), at: directory.path + "/state")
+    private func store<Kind: Release>(_: Kind.Type) -> GRDBMachine<Library<Kind>> {
+        GRDBMachine(Library(), at: directory.path + "/state")
     }
 
     /// Returns a cluster that uses version 1, and has two authors.
-    private func cluster<Kind: Release>(_ kind: Kind.Type) async throws -> TestCluster<SQLiteStore<Library<Kind>>> {
+    private func cluster<Kind: Release>(_ kind: Kind.Type) async throws -> TestCluster<GRDBMachine<Library<Kind>>> {
         let first = TestCluster(store(First.self))
         for id in [1, 2] { try await first.propose(.add(id)) }
         first.close()
@@ -212,10 +212,10 @@ struct UpgradeTests {
 
     private func finding<Kind: Release>(upgradingTo _: Kind.Type) async -> String? {
         let suite = StoredMachineConformance(
-            make: { SQLiteStore(Library<Kind>(), at: $0 + "/state") },
+            make: { GRDBMachine(Library<Kind>(), at: $0 + "/state") },
             command: { $0.chance(200) ? .rate : .add($0.index(below: 20)) },
             state: { try $0.texts("SELECT * FROM author; SELECT * FROM book") }
-        ).upgrading { SQLiteStore(Library<First>(), at: $0 + "/state") }
+        ).upgrading { GRDBMachine(Library<First>(), at: $0 + "/state") }
         do { try await suite.check(only: ["rolling-upgrade"]).requireConformance() } catch { return "\(error)" }
         return nil
     }

@@ -1,7 +1,7 @@
 #if SQLite
 import Foundation
+import RaftGRDB
 import RaftMemory
-import RaftSQLite
 import RaftService
 import RaftTracing
 import TestHelpers
@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Nodes on SQLite", .timeLimit(.minutes(1)))
 struct SQLiteClusterTests {
-    private typealias Node = Raft<SQLiteStore<Scripts>>
+    private typealias Node = Raft<GRDBMachine<Scripts>>
 
     private let directory: TemporaryDirectory
     private let network = MemoryNetwork()
@@ -17,8 +17,8 @@ struct SQLiteClusterTests {
 
     init() throws { directory = try TemporaryDirectory() }
 
-    private func store(_ id: NodeID) -> SQLiteStore<Scripts> {
-        SQLiteStore(Scripts(), at: "\(directory.path)/\(id).db")
+    private func store(_ id: NodeID) -> GRDBMachine<Scripts> {
+        GRDBMachine(Scripts(), at: "\(directory.path)/\(id).db")
     }
 
     private func storage(_ folder: String) -> StorageProvider {

@@ -1,6 +1,6 @@
 #if SQLite
 import Foundation
-import RaftSQLite
+import RaftGRDB
 import TestHelpers
 import Testing
 
@@ -161,7 +161,7 @@ struct CommandTests {
     }
 
     /// Creates a table in a command, and says what GRDB knows about it.
-    private struct Probe: SQLiteMachine {
+    private struct Probe: GRDBApplication {
         enum Command: Codable { case create, createAndRefuse, readDate, expectNoTable, readTable }
 
         static func migrate(_ db: Database, to version: Int) {}
@@ -184,7 +184,7 @@ struct CommandTests {
 
     @Test("GRDB's caches keep nothing of a change that was undone, and no date of the transaction")
     func caches() throws {
-        let store = SQLiteStore(Probe(), at: one.directory.path + "/probe")
+        let store = GRDBMachine(Probe(), at: one.directory.path + "/probe")
         _ = try store.open()
         defer { store.close() }
         store.advance(to: EntryPosition(index: 1))

@@ -1,11 +1,11 @@
 #if SQLite
 import Foundation
-import RaftSQLite
+import RaftGRDB
 import RaftTesting
 import TestHelpers
 
 /// A state machine whose commands and queries are SQL. The output has the rows of all statements as text.
-struct Scripts: SQLiteMachine {
+struct Scripts: GRDBApplication {
     struct Command: Codable, Hashable, ExpressibleByStringInterpolation {
         enum Catching: Codable { case nothing, andGoOn, andRefuse }
 
@@ -81,7 +81,7 @@ extension Database {
 /// An open store that a test calls as a node does.
 final class OpenStore {
     let directory: TemporaryDirectory
-    let store: SQLiteStore<Scripts>
+    let store: GRDBMachine<Scripts>
     var version = 1
     private var index = LogIndex.zero
 
@@ -89,7 +89,7 @@ final class OpenStore {
 
     init(writeAheadLimit: Int = 256 << 20) throws {
         directory = try TemporaryDirectory()
-        store = SQLiteStore(Scripts(), at: directory.path + "/state", writeAheadLimit: writeAheadLimit)
+        store = GRDBMachine(Scripts(), at: directory.path + "/state", writeAheadLimit: writeAheadLimit)
         _ = try store.open()
     }
 

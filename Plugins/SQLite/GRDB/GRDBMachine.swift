@@ -4,13 +4,13 @@ public import GRDB
 import GRDBSQLite
 import RaftCoding
 public import RaftCore
-@_spi(SQLiteStore) import RaftSQL
+@_spi(GRDBMachine) import RaftSQL
 import Synchronization
 
-/// The stored state machine that runs a ``SQLiteMachine`` on a database file.
+/// The stored state machine that runs a ``GRDBApplication`` on a database file.
 ///
 /// ```swift
-/// let raft = try await Raft.start(SQLiteStore(Notes(), at: "data/notes.sqlite"), as: id, …)
+/// let raft = try await Raft.start(GRDBMachine(Notes(), at: "data/notes.sqlite"), as: id, …)
 /// let id = try await raft.propose("Buy milk")
 /// let texts = try await raft.read { db in try String.fetchAll(db, sql: "SELECT text FROM note") }
 /// ```
@@ -19,7 +19,7 @@ import Synchronization
 ///
 /// `@unchecked Sendable`: reads and `problems` use only constants. All other calls come one at a time, as
 /// `StoredStateMachine` says.
-public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, StateImporter, @unchecked Sendable {
+public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, StateImporter, @unchecked Sendable {
     public typealias Command = Machine.Command
     public typealias Output = Machine.Output
     public typealias Query = Machine.Query
@@ -195,7 +195,7 @@ public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, Stat
         return usable
     }
 
-    private func createSchema(of original: SQLiteStore) throws {
+    private func createSchema(of original: GRDBMachine) throws {
         let version = try original.presentVersion()
         guard version > 0 else { return }
         let statements = try original.database.inspect { try $0.use { try $0.statementsOfSchema() } }
@@ -251,7 +251,7 @@ public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, Stat
                 return ["it has version \(recorded), which this program does not know"]
             }
             if recorded > 0 { version = recorded }
-            try SQLiteStore(machine, in: trial).migrate(to: version)
+            try GRDBMachine(machine, in: trial).migrate(to: version)
             return try trial.inspect { try $0.use { try $0.partsOfSchema() } }.filter { !parts.contains($0) }
                 .map { "\($0) is missing, which the migrations create" }
         } finish: {
@@ -263,7 +263,7 @@ public final class SQLiteStore<Machine: SQLiteMachine>: StoredStateMachine, Stat
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
-    public func makeTemporary() -> SQLiteStore { SQLiteStore(machine, in: database.makeTemporary()) }
+    public func makeTemporary() -> GRDBMachine { GRDBMachine(machine, in: database.makeTemporary()) }
     public func close() { database.close() }
 
     // MARK: Outputs

@@ -1,7 +1,7 @@
 #if SQLite
 import Foundation
+import RaftGRDB
 import RaftSQL
-import RaftSQLite
 import Synchronization
 import TestHelpers
 import Testing
@@ -60,10 +60,10 @@ struct DatabaseFileTests {
         try FileManager.default.createSymbolicLink(atPath: first.path + "2", withDestinationPath: first.path)
         for path in [first.path, first.path + "2"] {
             #expect(
-                #expect(throws: StorageError.self) { try SQLiteStore(Scripts(), at: path).open() }?.code == .locked)
+                #expect(throws: StorageError.self) { try GRDBMachine(Scripts(), at: path).open() }?.code == .locked)
         }
         first.store.close()
-        #expect(try SQLiteStore(Scripts(), at: first.path).open().isEmpty)
+        #expect(try GRDBMachine(Scripts(), at: first.path).open().isEmpty)
     }
 
     @Test(
@@ -76,7 +76,7 @@ struct DatabaseFileTests {
             let path = "\(directory.path)/\(name)"
             let before = FileManager.default.contents(atPath: path)
             #expect(
-                #expect(throws: StorageError.self) { try SQLiteStore(Scripts(), at: path).open() }?.code == code)
+                #expect(throws: StorageError.self) { try GRDBMachine(Scripts(), at: path).open() }?.code == code)
             #expect(FileManager.default.contents(atPath: path) == before)
         }
     }
@@ -84,7 +84,7 @@ struct DatabaseFileTests {
     @Test("A path may have new folders and the special characters of a URI")
     func unusualPath() throws {
         let directory = try TemporaryDirectory()
-        let store = SQLiteStore(Scripts(), at: directory.path + "/a/b c/d?e#f%41")
+        let store = GRDBMachine(Scripts(), at: directory.path + "/a/b c/d?e#f%41")
         _ = try store.open()
         #expect(try store.answer("SELECT count(*) FROM _raft") == ["0"])
         store.close()
@@ -96,7 +96,7 @@ struct DatabaseFileTests {
     func scratchFiles() throws {
         let directory = try TemporaryDirectory()
         let folder = directory.path + "/a&b=c%41"
-        let store = SQLiteStore(Scripts(), at: folder + "/state")
+        let store = GRDBMachine(Scripts(), at: folder + "/state")
         _ = try store.open()
         defer { store.close() }
         func countScratchFiles() throws -> Int {
@@ -206,7 +206,7 @@ struct DatabaseFileTests {
         file.replaceSubrange(start..<start + 4096, with: repeatElement(0xa5, count: 4096))
         try file.write(to: URL(filePath: one.path))
 
-        let store = SQLiteStore(Scripts(), at: one.path)
+        let store = GRDBMachine(Scripts(), at: one.path)
         _ = try store.open()
         defer { store.close() }
         let view = try #require(try store.snapshot())

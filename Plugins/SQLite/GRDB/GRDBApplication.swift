@@ -3,10 +3,10 @@ public import Foundation
 @_documentation(visibility: internal) @_exported public import GRDB
 @_documentation(visibility: internal) @_exported public import RaftCore
 
-/// A state machine whose state is an SQLite database, written with GRDB. A ``SQLiteStore`` runs it.
+/// A state machine whose state is an SQLite database, written with GRDB. A ``GRDBMachine`` runs it.
 ///
 /// ```swift
-/// struct Notes: SQLiteMachine {
+/// struct Notes: GRDBApplication {
 ///     static func migrate(_ db: Database, to version: Int) throws {
 ///         try db.execute(sql: "CREATE TABLE note (id INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE)")
 ///     }
@@ -20,7 +20,7 @@ public import Foundation
 ///
 /// Every node runs each command on its own database, so the result must depend only on the command, the entry and
 /// the database. Keep no state elsewhere. The plugin's README lists what the code must not do.
-public protocol SQLiteMachine: Sendable {
+public protocol GRDBApplication: Sendable {
     /// The type of a change that clients propose.
     associatedtype Command: Codable & Sendable
     /// The type of a command's result. It reaches remote clients and client sessions if it is `Codable` or `Void`.
@@ -94,7 +94,7 @@ public protocol SQLiteMachine: Sendable {
     static var usesTime: Bool { get }
 }
 
-extension SQLiteMachine {
+extension GRDBApplication {
     public func nextTimer(in db: Database) throws -> CommandTimer<Command>? { nil }
     public static func date(of command: Command) -> Date? { nil }
     public static func freesRoom(_ command: Command) -> Bool { false }
@@ -108,7 +108,7 @@ extension SQLiteMachine {
     public static var usesTime: Bool { false }
 }
 
-extension SQLiteMachine where Query == Never {
+extension GRDBApplication where Query == Never {
     public func answer(_ query: Never, in db: Database) -> Answer {}
 }
 #endif

@@ -1,12 +1,12 @@
 #if SQLite
 import Foundation
 import RaftCrashRecorder
-import RaftSQLite
+import RaftGRDB
 import RaftTesting
 import TestHelpers
 import Testing
 
-@Suite("The conformance of SQLiteStore")
+@Suite("The conformance of GRDBMachine")
 struct ConformanceTests {
     private static func command(_ random: inout SeededRandom) -> Scripts.Command {
         let (name, number) = (random.index(below: 6), random.index(below: 8))
@@ -27,12 +27,12 @@ struct ConformanceTests {
     }
 
     @Test(
-        "SQLiteStore keeps the contract, with power cuts and faults at every system call (C5, C13, C14, S11)",
+        "GRDBMachine keeps the contract, with power cuts and faults at every system call (C5, C13, C14, S11)",
         arguments: 1...(isProving ? 4 : 1) as ClosedRange<UInt64>)
     func conformance(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 256 << 20) }
 
     @Test(
-        "SQLiteStore keeps the contract while checkpoints run in the background", .enabled(if: isProving),
+        "GRDBMachine keeps the contract while checkpoints run in the background", .enabled(if: isProving),
         arguments: 1...4 as ClosedRange<UInt64>)
     func checkpoints(seed: UInt64) async throws { try await check(seed: seed, writeAheadLimit: 1 << 20) }
 
@@ -40,7 +40,7 @@ struct ConformanceTests {
         var options = StoredMachineConformanceOptions()
         (options.seed, options.recorder) = (seed, .systemCalls)
         let suite = StoredMachineConformance(
-            options: options, make: { SQLiteStore(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
+            options: options, make: { GRDBMachine(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
             command: Self.command,
             queries: ["SELECT count(*) FROM sqlite_schema"],
             state: { try $0.texts("SELECT * FROM item; SELECT * FROM part; SELECT * FROM alarm") })
