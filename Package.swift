@@ -79,11 +79,11 @@ let sources: [Target] = [
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, yams,
         ]),
-    program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQL"]),
+    program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite"]),
     program(
         "raftctl",
         core + [
-            "RaftClient", "RaftKeyValue", "RaftSQL", "RaftPlatform", "CRaftProcess", arguments,
+            "RaftClient", "RaftKeyValue", "RaftSQLite", "RaftPlatform", "CRaftProcess", arguments,
         ],
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
@@ -105,8 +105,8 @@ let sources: [Target] = [
     plugin(
         "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
         in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
-    pluginPart("RaftSQL", ["RaftCore", sqlite], in: "Plugins/SQLite/SQL"),
-    pluginPart("RaftGRDB", ["RaftCore", "RaftCoding", "RaftSQL", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
+    pluginPart("RaftSQLite", ["RaftCore", sqlite], in: "Plugins/SQLite/SQL"),
+    pluginPart("RaftGRDB", ["RaftCore", "RaftCoding", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
 
 /// The modules that only other modules of this package import.
@@ -130,7 +130,7 @@ let development: [Target] = [
         "raft-bench",
         core + [
             "RaftMemory", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftKeyValue", "RaftPlatform",
-            "RaftFiles", "RaftProcesses", "RaftService", "RaftSQL", sqlite, arguments, nioCore, nioPosix,
+            "RaftFiles", "RaftProcesses", "RaftService", "RaftSQLite", sqlite, arguments, nioCore, nioPosix,
         ], in: "Tools/raft-bench"),
 
     // The code of the README and of the guides.
@@ -170,7 +170,7 @@ let development: [Target] = [
     tests("RaftSimulationTests", ["RaftProof", "RaftKeyValue", "TestHelpers"], exclude: ["Data"]),
     tests("RaftKeyValueTests", ["RaftKeyValue", "RaftTesting", "TestHelpers"]),
     tests("RaftEtcdTests", ["RaftEtcd", "RaftTesting", "TestHelpers", nioEmbedded]),
-    tests("RaftSQLTests", ["RaftSQL", "RaftCrashRecorder", "TestHelpers"]),
+    tests("RaftSQLiteTests", ["RaftSQLite", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(
@@ -180,7 +180,7 @@ let development: [Target] = [
     tests(
         "IntegrationTests",
         [
-            "RaftProcesses", "RaftKeyValue", "RaftSQL", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix",
+            "RaftProcesses", "RaftKeyValue", "RaftSQLite", "RaftProof", "RaftStorageLMDB", "RaftTransportUnix",
             "TestHelpers",
         ],
         exclude: ["Faults"]),

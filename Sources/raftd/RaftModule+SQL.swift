@@ -2,7 +2,7 @@ import RaftCore
 import RaftDaemon
 
 #if SQLite
-import RaftSQL
+import RaftSQLite
 #else
 import RaftKeyValue
 #endif
@@ -27,12 +27,12 @@ extension RaftModule {
                 throw ConfigurationProblem(
                     "node.data", "is not given, but the state machine sql keeps its database there: set it")
             }
-            var options = SQLMachine.Options()
+            var options = SQLiteMachine.Options()
             options.queryTimeout = try context.duration("queryTimeout")
             options.maximumMemory = try context.bytes("maximumMemory")
             options.refusedEntries = Set(
                 try context.list("refuseEntries").compactMap { UInt64($0).map { LogIndex($0) } })
-            return SQLMachine(at: directory + "/state.sqlite", options: options)
+            return SQLiteMachine(at: directory + "/state.sqlite", options: options)
         }
         #else
         return .machine("sql", settings: settings) { _ -> KeyValueMachine in

@@ -5,7 +5,7 @@ import RaftClient
 import RaftCore
 import RaftMembership
 import RaftProcesses
-import RaftSQL
+import RaftSQLite
 import RaftTesting
 import TestHelpers
 import Testing
@@ -53,7 +53,7 @@ extension RealProcesses {
             try await cluster.settledLeader()
             var states: [[SQLResult]] = []
             for id in cluster.ids {
-                let member = try cluster.client([id], followsLeader: false).machine(SQLMachine.self)
+                let member = try cluster.client([id], followsLeader: false).machine(SQLiteMachine.self)
                 states.append(try await member.query(RandomSQL.plainTables + RandomSQL.noiseTables, .stale))
                 #expect(try await member.query("PRAGMA integrity_check", guarantee: .stale).rows == [["ok"]])
             }
@@ -175,7 +175,7 @@ private struct Load: Sendable {
 
     private static func outcome(of batch: [SQLStatement], in session: RaftClientSession) async throws -> Outcome {
         do {
-            return .success(try await session.machine(SQLMachine.self).execute(batch))
+            return .success(try await session.machine(SQLiteMachine.self).execute(batch))
         } catch {
             guard let refusal = error.refusal(as: SQLError.self) else { throw error }
             return .failure(Refusal(message: refusal.message))

@@ -1,7 +1,7 @@
 #if SQLite
 import Foundation
 import RaftGRDB
-import RaftSQL
+import RaftSQLite
 import Synchronization
 import TestHelpers
 import Testing

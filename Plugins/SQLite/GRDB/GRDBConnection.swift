@@ -2,7 +2,7 @@
 import GRDB
 import GRDBSQLite
 import RaftCore
-@_spi(GRDBMachine) import RaftSQL
+@_spi(GRDBMachine) import RaftSQLite
 
 /// A connection that GRDB owns.
 ///

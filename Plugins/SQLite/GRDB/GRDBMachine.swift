@@ -4,7 +4,7 @@ public import GRDB
 import GRDBSQLite
 import RaftCoding
 public import RaftCore
-@_spi(GRDBMachine) import RaftSQL
+@_spi(GRDBMachine) import RaftSQLite
 import Synchronization
 
 /// The stored state machine that runs a ``GRDBApplication`` on a database file.

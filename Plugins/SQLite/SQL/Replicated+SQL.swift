@@ -2,7 +2,7 @@
 public import RaftCore
 
 // A refused call throws a `RaftError` whose `refusal(as: SQLError.self)` has the reason.
-extension Replicated where Machine == SQLMachine {
+extension Replicated where Machine == SQLiteMachine {
     /// Runs statements as one transaction, at the time of this host's wall clock. Returns a result for each.
     @discardableResult
     public func execute(_ statements: [SQLStatement]) async throws(RaftError) -> [SQLResult] {

@@ -5,7 +5,7 @@ import Glibc
 import RaftClient
 import RaftCore
 import RaftMembership
-import RaftSQL
+import RaftSQLite
 import RaftTracing
 #endif
 
@@ -62,7 +62,7 @@ extension RunSQLCommand {
     func run() async throws {
         if let export { return try await write(to: export) }
         let statements = [try statement()]
-        let client = try global.client(isOperator: false, machine: SQLMachine.name, expectsSlowCalls: true)
+        let client = try global.client(isOperator: false, machine: SQLiteMachine.name, expectsSlowCalls: true)
         if let results = try await query(statements, with: client) {
             try show(results, index: nil)
         } else {
@@ -115,7 +115,7 @@ extension RunSQLCommand {
     /// Sends statements as a query. Returns nil if they may write, which only SQLite can tell.
     private func query(_ statements: [SQLStatement], with client: RaftClient) async throws(Failure) -> [SQLResult]? {
         do {
-            return try await client.machine(SQLMachine.self).query(statements, freshness.guarantee)
+            return try await client.machine(SQLiteMachine.self).query(statements, freshness.guarantee)
         } catch {
             if error.refusal(as: SQLError.self)?.code == .notReadOnly { return nil }
             throw Self.failure(error, isChange: false)
@@ -124,7 +124,7 @@ extension RunSQLCommand {
 
     private func apply(_ command: SQLBatch, with client: RaftClient) async throws -> ([SQLResult], LogIndex?) {
         var bytes: [UInt8] = []
-        SQLMachine.encodeCommand(command, into: &bytes)
+        SQLiteMachine.encodeCommand(command, into: &bytes)
         let session = client.makeSession()
         let applied: (output: [UInt8], index: LogIndex?)
         do {
@@ -136,7 +136,7 @@ extension RunSQLCommand {
             throw failure
         }
         await session.close()
-        return (try applied.output.withUnsafeBytes { try SQLMachine.decodeOutput($0) }, applied.index)
+        return (try applied.output.withUnsafeBytes { try SQLiteMachine.decodeOutput($0) }, applied.index)
     }
 
     private static func failure(_ error: RaftError, isChange: Bool) -> Failure {
@@ -176,7 +176,7 @@ extension RunSQLCommand {
         }
         let (backup, partial) = ("\(path).\(getpid()).backup", "\(path).\(getpid()).partial")
         defer { for file in [backup, partial] { unlink(file) } }
-        let client = try global.client(standardTimeout: .seconds(60), machine: SQLMachine.name)
+        let client = try global.client(standardTimeout: .seconds(60), machine: SQLiteMachine.name)
         let index: LogIndex
         do {
             let isStale = freshness.guarantee == .stale

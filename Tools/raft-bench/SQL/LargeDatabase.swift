@@ -4,7 +4,7 @@ import RaftCore
 import RaftMembership
 import RaftPlatform
 import RaftProcesses
-import RaftSQL
+import RaftSQLite
 
 /// The measurements of a cluster with a large database. Its writes are those of 64 clients.
 struct LargeDatabase: Sendable {

@@ -2,7 +2,7 @@
 import RaftClient
 import RaftCore
 import RaftProcesses
-import RaftSQL
+import RaftSQLite
 
 /// Three processes of raftd with the state machine `sql`, and one table whose rows have 256 bytes.
 struct SQLCluster: Sendable {
@@ -13,14 +13,14 @@ struct SQLCluster: Sendable {
     /// Transactions of one insert each.
     static let inserts = Load.Requests { _, _ in
         var bytes: [UInt8] = []
-        SQLMachine.encodeCommand(SQLBatch([SQLStatement(insert, [.blob(value)])]), into: &bytes)
+        SQLiteMachine.encodeCommand(SQLBatch([SQLStatement(insert, [.blob(value)])]), into: &bytes)
         return .propose(bytes)
     }
 
     /// Linearizable queries of one row each.
     static let lookups = Load.Requests { _, _ in
         var bytes: [UInt8] = []
-        SQLMachine.encodeQuery([SQLStatement("SELECT value FROM item WHERE id = 1")], into: &bytes)
+        SQLiteMachine.encodeQuery([SQLStatement("SELECT value FROM item WHERE id = 1")], into: &bytes)
         return .query(bytes, .linearizable)
     }
 
@@ -57,11 +57,11 @@ struct SQLCluster: Sendable {
     }
 
     func execute(_ statements: [SQLStatement]) async throws {
-        try await withClient { _ = try await $0.machine(SQLMachine.self).propose(SQLBatch(statements)) }
+        try await withClient { _ = try await $0.machine(SQLiteMachine.self).propose(SQLBatch(statements)) }
     }
 
     func query(_ statement: SQLStatement) async throws {
-        try await withClient { _ = try await $0.machine(SQLMachine.self).query([statement], .linearizable) }
+        try await withClient { _ = try await $0.machine(SQLiteMachine.self).query([statement], .linearizable) }
     }
 
     /// Runs `body` with a client that has its own connection, and waits long for answers.

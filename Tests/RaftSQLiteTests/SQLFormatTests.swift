@@ -1,6 +1,6 @@
 #if SQLite
 import Foundation
-import RaftSQL
+import RaftSQLite
 import Testing
 
 @Suite("The formats of the state machine sql")
@@ -11,15 +11,15 @@ struct SQLFormatTests {
     @Test("The bytes of a command stay the same, because logs keep them; no part of them is a command")
     func command() throws {
         var bytes: [UInt8] = []
-        SQLMachine.encodeCommand(Self.command, into: &bytes)
+        SQLiteMachine.encodeCommand(Self.command, into: &bytes)
         #expect(
             bytes == [
                 1, 216, 4, 1, 1, 83, 5, 0, 1, 3, 2, 0, 0, 0, 0, 0, 0, 248, 63, 3, 2, 195, 169, 4, 2, 0, 255,
                 2, 1, 97, 0, 1, 98, 1, 128, 1,
             ])
-        #expect(try bytes.withUnsafeBytes(SQLMachine.decodeCommand) == Self.command)
+        #expect(try bytes.withUnsafeBytes(SQLiteMachine.decodeCommand) == Self.command)
         for wrong in bytes.indices.map({ Array(bytes[..<$0]) }) + [bytes + [0]] {
-            #expect(throws: SQLError.self) { try wrong.withUnsafeBytes(SQLMachine.decodeCommand) }
+            #expect(throws: SQLError.self) { try wrong.withUnsafeBytes(SQLiteMachine.decodeCommand) }
         }
     }
 
@@ -30,8 +30,8 @@ struct SQLFormatTests {
             SQLResult(changes: 7),
         ]
         var bytes: [UInt8] = []
-        SQLMachine.encodeOutput(results, into: &bytes)
-        #expect(try bytes.withUnsafeBytes(SQLMachine.decodeOutput) == results)
+        SQLiteMachine.encodeOutput(results, into: &bytes)
+        #expect(try bytes.withUnsafeBytes(SQLiteMachine.decodeOutput) == results)
     }
 
     @Test("JSON has plain values, and a statement may be a string")

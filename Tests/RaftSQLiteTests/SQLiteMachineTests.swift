@@ -6,19 +6,19 @@ import RaftTesting
 import TestHelpers
 import Testing
 
-@testable import RaftSQL
+@testable import RaftSQLite
 
 /// A state machine on a new database, driven as a node would.
 final class Bench {
-    private(set) var machine: SQLMachine
-    var options = SQLMachine.Options()
+    private(set) var machine: SQLiteMachine
+    var options = SQLiteMachine.Options()
     private let directory: TemporaryDirectory
     private var index: UInt64 = 0
 
-    init(_ schema: String = "", configure: (inout SQLMachine.Options) -> Void = { _ in }) throws {
+    init(_ schema: String = "", configure: (inout SQLiteMachine.Options) -> Void = { _ in }) throws {
         directory = try TemporaryDirectory()
         configure(&options)
-        machine = SQLMachine(at: directory.path + "/db", options: options)
+        machine = SQLiteMachine(at: directory.path + "/db", options: options)
         _ = try machine.open()
         try execute(SQLStatement(schema))
     }
@@ -27,7 +27,7 @@ final class Bench {
 
     func restart() throws {
         machine.close()
-        machine = SQLMachine(at: directory.path + "/db", options: options)
+        machine = SQLiteMachine(at: directory.path + "/db", options: options)
         _ = try machine.open()
     }
 
@@ -69,7 +69,7 @@ func refusal(_ body: () throws -> some Any) throws -> String {
 }
 
 @Suite("The state machine sql")
-struct SQLMachineTests {
+struct SQLiteMachineTests {
     @Test(
         "A command frees room if each of its statements is a DELETE or a DROP (D15)",
         arguments: [
@@ -80,7 +80,7 @@ struct SQLMachineTests {
             ("CREATE TRIGGER x AFTER DELETE ON t BEGIN DELETE FROM u; END", false),
         ])
     func freesRoom(sql: String, isExpected: Bool) {
-        #expect(SQLMachine.freesRoom(SQLBatch(["DROP TABLE v", SQLStatement(sql)])) == isExpected)
+        #expect(SQLiteMachine.freesRoom(SQLBatch(["DROP TABLE v", SQLStatement(sql)])) == isExpected)
     }
 
     @Test("Statements take positional and named parameters, and return rows, changes and the last row id")
@@ -255,7 +255,7 @@ struct SQLMachineTests {
         options.recorder = isProving ? .systemCalls : nil
         let table: SQLStatement = "CREATE TABLE IF NOT EXISTS t (a UNIQUE, b DEFAULT (random()), c)"
         let suite = StoredMachineConformance(
-            options: options, make: { SQLMachine(at: $0 + "/db") },
+            options: options, make: { SQLiteMachine(at: $0 + "/db") },
             command: { random in
                 let sql = random.pick([
                     "INSERT INTO t (a, c) VALUES (?, time()) RETURNING *",

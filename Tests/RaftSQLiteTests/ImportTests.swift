@@ -3,7 +3,7 @@ import RaftCore
 import TestHelpers
 import Testing
 
-@_spi(GRDBMachine) @testable import RaftSQL
+@_spi(GRDBMachine) @testable import RaftSQLite
 
 @Suite("Existing databases in the state machine sql")
 struct ImportTests {
@@ -13,7 +13,7 @@ struct ImportTests {
         let file = directory.path + "/old.db"
         try RawConnection(":memory:", isReadOnly: false).execute("VACUUM INTO '\(file)'")
         try RawConnection(file, isReadOnly: false).execute(script)
-        let importer = SQLMachine(at: directory.path + "/new/db")
+        let importer = SQLiteMachine(at: directory.path + "/new/db")
         try #require(importer.canImport(file))
         var state = try bytes { try importer.importedState(from: file).write(to: $0) }[...]
         let bench = try Bench()

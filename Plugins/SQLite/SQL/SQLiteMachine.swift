@@ -5,16 +5,16 @@ public import RaftCore
 /// The state machine `sql`: an SQLite database that runs the statements of clients.
 ///
 /// ```swift
-/// let database = client.machine(SQLMachine.self)
+/// let database = client.machine(SQLiteMachine.self)
 /// try await database.execute("INSERT INTO user VALUES (?, ?)", ["Ada", 36])
 /// let names = try await database.query("SELECT name FROM user WHERE age > ?", [30]).rows
 /// ```
 ///
 /// A statement that could differ between members is made the same, or refused with an ``SQLError``. Only the node
-/// calls the methods of this class. <doc:/RaftSQL/ReplicatedSQL> is the guide.
+/// calls the methods of this class. <doc:/RaftSQLite/ReplicatedSQL> is the guide.
 ///
 /// `@unchecked Sendable`: reads use only constants. The node makes all other calls one at a time.
-public final class SQLMachine: StoredStateMachine, StateImporter, @unchecked Sendable {
+public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked Sendable {
     /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
     public struct Options: Sendable {
         /// The time after which a query is refused.
@@ -152,7 +152,7 @@ public final class SQLMachine: StoredStateMachine, StateImporter, @unchecked Sen
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }
-    public func makeTemporary() -> SQLMachine { SQLMachine(database.makeTemporary(), options) }
+    public func makeTemporary() -> SQLiteMachine { SQLiteMachine(database.makeTemporary(), options) }
     public func close() { database.close() }
 
     // MARK: Codecs

@@ -5,7 +5,7 @@ import RaftTesting
 import TestHelpers
 import Testing
 
-@testable import RaftSQL
+@testable import RaftSQLite
 
 @Suite("FTS5 and R-Tree in the state machine sql")
 struct VirtualTableTests {
