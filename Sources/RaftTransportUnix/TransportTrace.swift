@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftNetwork
 import RaftTracing
 import Synchronization
 

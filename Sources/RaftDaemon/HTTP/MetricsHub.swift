@@ -1,6 +1,7 @@
 import NIOCore
 import NIOHTTP1
 import RaftCore
+import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 

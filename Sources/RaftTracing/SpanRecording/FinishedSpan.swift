@@ -1,5 +1,3 @@
-package import RaftTracing
-
 /// A span that has ended.
 package struct FinishedSpan: Sendable {
     package var name: String

@@ -1,5 +1,4 @@
 import RaftPlatform
-package import RaftTracing
 
 /// An exporter that appends spans to a file in OTLP's JSON format.
 ///

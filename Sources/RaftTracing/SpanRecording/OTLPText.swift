@@ -1,5 +1,3 @@
-import RaftTracing
-
 /// The encoder for spans in OTLP's JSON format (`TracesData` in `trace.proto` of opentelemetry-proto).
 enum OTLPText {
     /// Returns the spans as one line. In this format, ids are hexadecimal and 64-bit numbers are strings.

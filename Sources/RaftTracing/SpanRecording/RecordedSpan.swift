@@ -1,4 +1,3 @@
-import RaftTracing
 import Synchronization
 public import Tracing
 

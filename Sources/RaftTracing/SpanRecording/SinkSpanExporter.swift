@@ -1,5 +1,3 @@
-package import RaftTracing
-
 /// An exporter that records each span as an event in a trace sink.
 ///
 /// With journald, `journalctl TRACE_ID=…` finds all spans of a trace.

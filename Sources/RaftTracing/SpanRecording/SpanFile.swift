@@ -1,5 +1,4 @@
 internal import Glibc
-import RaftTracing
 import Synchronization
 
 /// An open file to which spans are appended. Only one thread may write to it.

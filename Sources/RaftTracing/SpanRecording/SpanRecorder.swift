@@ -1,4 +1,3 @@
-public import RaftTracing
 import Synchronization
 public import Tracing
 

@@ -2,6 +2,7 @@ import NIOCore
 import NIOPosix
 import RaftCore
 import RaftMembership
+import RaftNetwork
 import RaftTransportUnix
 import Synchronization
 
