@@ -23,7 +23,8 @@ extension KeyValueMachine: StateMachine {
 
     /// The next ``KeyValueCommand/tick``: when a lease or a restore ends, history is too old, or memory is to be freed.
     public var nextTimer: CommandTimer<KeyValueCommand>? {
-        let (lease, history) = (state.leases.earliest?.deadline, retention.deadline)
+        let lease = state.leases.earliest?.deadline
+        let history = retention.deadline
         let restore = restoration.pending?.deadline
         guard lease != nil || history != nil || restore != nil else { return nil }
         return CommandTimer(at: .nanoseconds(min(lease ?? .max, history ?? .max, restore ?? .max)), .tick)

@@ -164,7 +164,8 @@ public struct KeyValueMachine: Sendable {
             return .put(state.put(put))
         case .delete(let delete):
             try delete.span.checkForm()
-            var (room, deletions) = (KeyValueLimits.resultBytes, 0)
+            var room = KeyValueLimits.resultBytes
+            var deletions = 0
             try state.check(delete, adding: &deletions)
             return .delete(try state.delete(delete, room: &room))
         case .transaction(let transaction):
@@ -244,7 +245,8 @@ public struct KeyValueMachine: Sendable {
     }
 
     private mutating func replaceState(with restored: StoreState, at wallClock: Duration, atLeast lowest: Revision) {
-        let (revision, chosen) = (revision, state.leases.chosen)
+        let revision = revision
+        let chosen = state.leases.chosen
         state = restored
         state.keys.jump(to: revision)
         state.leases.chosen = chosen

@@ -146,7 +146,8 @@ struct BinaryKeyedDecodingContainer<Key: CodingKey>: KeyedDecodingContainerProto
         var name = name
         return name.withUTF8 { text in
             let name = UnsafeRawBufferPointer(text)
-            var (low, high) = (0, fields.count)
+            var low = 0
+            var high = fields.count
             while low < high {
                 let middle = (low + high) / 2
                 let order = BinarySource.order(source.slice(fields[middle].name), name)
@@ -177,12 +178,14 @@ struct BinaryUnkeyedDecodingContainer: UnkeyedDecodingContainer {
 
     /// The number of values, counted at each call; nil if the bytes are malformed.
     var count: Int? {
-        var (count, offset) = (0, contents.lowerBound)
+        var count = 0
+        var offset = contents.lowerBound
         while offset < contents.upperBound {
             guard let end = try? decoder.context.source.end(ofValueAt: offset, limit: contents.upperBound) else {
                 return nil
             }
-            (count, offset) = (count + 1, end)
+            count += 1
+            offset = end
         }
         return count
     }
@@ -194,7 +197,8 @@ struct BinaryUnkeyedDecodingContainer: UnkeyedDecodingContainer {
     }
 
     mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        let (context, depth) = (decoder.context, decoder.depth)
+        let context = decoder.context
+        let depth = decoder.depth
         return try next { offset in try context.decode(type, at: offset, depth: depth) }
     }
 
@@ -209,7 +213,8 @@ struct BinaryUnkeyedDecodingContainer: UnkeyedDecodingContainer {
 
     mutating func decodeIfPresent<Value: Decodable>(_ type: Value.Type) throws -> Value? {
         guard !isAtEnd else { return nil }
-        let (context, depth) = (decoder.context, decoder.depth)
+        let context = decoder.context
+        let depth = decoder.depth
         return try next { offset in try context.decodeIfNotNil(type, at: offset, depth: depth) }
     }
 
@@ -236,7 +241,8 @@ struct BinaryUnkeyedDecodingContainer: UnkeyedDecodingContainer {
         guard !isAtEnd else { throw BinaryCodingError.ended }
         let end = try decoder.context.source.end(ofValueAt: offset, limit: contents.upperBound)
         let result = try read(offset)
-        (offset, currentIndex) = (end, currentIndex + 1)
+        offset = end
+        currentIndex += 1
         return result
     }
 }

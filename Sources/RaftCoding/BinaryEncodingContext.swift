@@ -126,7 +126,8 @@ final class BinaryEncodingContext {
     func field(_ name: String, at level: Int, _ body: () throws -> Void) throws {
         try checkTurn(level)
         let end = bytes.count
-        let (lastName, isAscending) = (frame.lastName, frame.isAscending)
+        let lastName = frame.lastName
+        let isAscending = frame.isAscending
         do {
             try append(name: name)
             try body()

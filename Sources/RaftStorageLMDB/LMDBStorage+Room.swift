@@ -121,8 +121,10 @@ extension LMDBStorage {
     /// Does nothing on a disk that is nearly full, and ignores a refusal: `makeRoom` alone decides what fits.
     func growAhead() throws {
         let (environment, _) = try usable()
-        let (used, ahead) = (environment.usedBytes, reserve / 2)
-        let (target, step) = (used + reserve + ahead, reserve / 16)
+        let used = environment.usedBytes
+        let ahead = reserve / 2
+        let target = used + reserve + ahead
+        let step = reserve / 16
         // A copy, because commits take the lock. One that allocates the same space meanwhile does no harm.
         var copy = disk.withLock { $0 }
         guard target > copy.allocated, target + step <= options.maximumMapSize else { return }

@@ -124,8 +124,10 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
             member: members[0].member, clusterName: "test", role: leadership.role, term: leadership.term)
         status.cluster = ClusterID(high: 0, low: 1)
         status.leader = leadership.leader
-        (status.commitIndex, status.appliedIndex) = (applied, applied)
-        (status.flushedIndex, status.lastIndex) = (applied, applied)
+        status.commitIndex = applied
+        status.appliedIndex = applied
+        status.flushedIndex = applied
+        status.lastIndex = applied
         // The members are valid.
         status.membership = (try? Membership(members: members, voters: [1, 2])) ?? Membership()
         status.membership.versions.machine = version

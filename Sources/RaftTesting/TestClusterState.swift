@@ -54,7 +54,8 @@ struct TestClusterState<Machine: StateMachine> {
 
     private mutating func resume(from store: StateStore) throws {
         let last = store.committed
-        (applied, time) = (last.last.index, .nanoseconds(last.sessions.time))
+        applied = last.last.index
+        time = .nanoseconds(last.sessions.time)
         guard last.version <= Machine.version else {
             throw StorageError(.tooNew, "its state has version \(last.version), and it knows only \(Machine.version)")
         }
@@ -90,7 +91,8 @@ struct TestClusterState<Machine: StateMachine> {
     }
 
     mutating func close() {
-        (isClosed, finalFailure) = (true, Self.closed)
+        isClosed = true
+        finalFailure = Self.closed
         outputs.finish()
         store?.close()
         for reader in leadershipReaders { reader.finish() }
@@ -212,7 +214,8 @@ struct TestClusterState<Machine: StateMachine> {
     private func commit(to store: StateStore) throws {
         var state = store.committed
         // A real node refuses the database of this cluster.
-        (state.last, state.cluster) = (LogID(term: 1, index: applied), ClusterID(high: 0, low: 1))
+        state.last = LogID(term: 1, index: applied)
+        state.cluster = ClusterID(high: 0, low: 1)
         state.version = version
         if Machine.usesTime { _ = state.sessions.advance(to: UInt64(clamping: time.attoseconds / 1_000_000_000)) }
         try store.commit(&state)

@@ -9,8 +9,11 @@ import Testing
 func conforms() async throws {
     var options = StorageConformanceOptions()
     options.recorder = .systemCalls
-    (options.crashedCommits, options.damages, options.histories) = (1, 20, 1)
-    (options.largestEntry, options.mostEntries) = (1 << 17, 500)
+    options.crashedCommits = 1
+    options.damages = 20
+    options.histories = 1
+    options.largestEntry = 1 << 17
+    options.mostEntries = 500
     let suite = StorageConformance(options: options) { directory in
         try StorageProvider.file(at: directory, spareBytes: 0)
             .open(StorageContext(node: 1, clusterName: "test"))

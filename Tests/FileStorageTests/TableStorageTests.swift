@@ -7,6 +7,10 @@ import Testing
 func tableConforms() async throws {
     var options = StorageConformanceOptions()
     options.keepsFiles = false
-    if !isProving { (options.histories, options.largestEntry, options.mostEntries) = (1, 1 << 17, 500) }
+    if !isProving {
+        options.histories = 1
+        options.largestEntry = 1 << 17
+        options.mostEntries = 500
+    }
     try await StorageConformance(options: options) { _ in TableStorage(Database()) }.check().requireConformance()
 }

@@ -16,7 +16,8 @@ extension RealProcesses {
                 UInt64(ProcessInfo.processInfo.environment["RAFT_SEED"] ?? "") ?? UInt64.random(in: 0...UInt64.max)
             var random = RandomNumbers(seed: seed)
             let cluster = try await ProcessCluster.started()
-            let (writers, rounds) = (8, isProving ? 20 : 4)
+            let writers = 8
+            let rounds = isProving ? 20 : 4
             var leadersKilled = 0
             let told = try await Writers.run((0..<writers).map { _ in try cluster.client() }) { writers in
                 for round in 1...rounds {

@@ -47,7 +47,8 @@ extension RealProcesses {
         func losses() async throws {
             let watched = try await Watched()
             let old = try await watched.cluster.leader()
-            let (survivor, other) = (old % 3 + 1, (old + 1) % 3 + 1)
+            let survivor = old % 3 + 1
+            let other = (old + 1) % 3 + 1
             let healthy = try await watched.status(at: survivor, has: "and the cluster can lose 1 more member\n\nNODE")
             #expect(healthy.contains(" is healthy: "))
             #expect(healthy.matches(of: /ready .* [1-9][0-9.]*[KM]iB .*iB/).count == 3, "\(healthy)")

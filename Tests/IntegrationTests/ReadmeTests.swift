@@ -15,7 +15,8 @@ struct ReadmeTests {
     /// Runs an example twice in one new folder, and returns all that it has printed.
     private func runTwice(_ program: String) async throws -> String {
         let directory = try TemporaryDirectory()
-        let (output, errors) = (directory.path + "/output", directory.path + "/errors")
+        let output = directory.path + "/output"
+        let errors = directory.path + "/errors"
         for _ in 1...2 {
             let process = try ChildProcess(
                 ["env", "-C", directory.path, programPath(program)], output: output, errors: errors)
@@ -45,7 +46,8 @@ struct ReadmeTests {
     #if SQLite
     @Test("The example with SQLite prints what it says, and keeps its state")
     func notes() async throws {
-        let (first, second) = (#"["hello"]"#, #"["hello", "hello"]"#)
+        let first = #"["hello"]"#
+        let second = #"["hello", "hello"]"#
         #expect(try text(of: "README.md").contains("SQLite NotesExample` prints `\(first)`"))
         #expect(try await runTwice("NotesExample") == "\(first)\n\(second)\n")
     }

@@ -27,7 +27,8 @@ extension RealProcesses {
             var load = try Load(client, seed: seed)
             try await load.send(RandomSQL.schema)
             var random = SeededRandom(seed: ~seed)
-            var (cuts, lostWrites) = (0, 0)
+            var cuts = 0
+            var lostWrites = 0
             for round in 0..<faults {
                 // The first faults are fixed, so that the shortest run has each kind.
                 let victims = round == 1 || random.chance(150) ? cluster.ids : [random.pick(cluster.ids)]
@@ -141,7 +142,9 @@ extension RealProcesses {
 /// Clients that send random statements, each exactly once.
 private struct Load: Sendable {
     let plain: PlainSQLite
-    private(set) var (compared, refused, noise) = (0, 0, 0)
+    private(set) var compared = 0
+    private(set) var refused = 0
+    private(set) var noise = 0
     private var statements: RandomSQL
     private let sessions: [RaftClientSession]
 
@@ -156,7 +159,8 @@ private struct Load: Sendable {
     func sending(_ count: Int) async throws -> Load {
         var load = self
         for _ in 0..<count {
-            let (first, second) = (load.statements.noise(), load.statements.noise())
+            let first = load.statements.noise()
+            let second = load.statements.noise()
             async let one = Self.outcome(of: first, in: sessions[1])
             async let two = Self.outcome(of: second, in: sessions[2])
             try await load.send(load.statements.batch())
@@ -167,7 +171,8 @@ private struct Load: Sendable {
 
     /// Sends a batch to the cluster and to plain SQLite, and requires equal outcomes.
     mutating func send(_ batch: [SQLStatement]) async throws {
-        let (found, expected) = (try await Self.outcome(of: batch, in: sessions[0]), plain.run(batch))
+        let found = try await Self.outcome(of: batch, in: sessions[0])
+        let expected = plain.run(batch)
         try #require(found == expected, "command \(compared): \(batch)")
         compared += 1
         if case .failure = found { refused += 1 }
@@ -224,7 +229,10 @@ private struct RandomSQL {
     mutating func batch() -> [SQLStatement] { (0...random.index(below: 3)).map { _ in statement() } }
 
     private mutating func statement() -> SQLStatement {
-        let (id, other, amount, value) = (number(30), number(30), number(400), value())
+        let id = number(30)
+        let other = number(30)
+        let amount = number(400)
+        let value = value()
         let name = SQLValue.text("n\(random.index(below: 40))")
         let or = random.pick(["", "", "OR IGNORE", "OR REPLACE", "OR FAIL", "OR ROLLBACK"])
         let extra = random.index(below: 3)

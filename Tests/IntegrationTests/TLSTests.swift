@@ -23,7 +23,8 @@ extension RealProcesses {
                 certificate: certificates.path("client-write.pem"), key: certificates.path("client-write.key"),
                 authorities: certificates.path("authorities.pem"))
 
-            var (members, endpoints): ([String], [String]) = ([], [])
+            var members: [String] = []
+            var endpoints: [String] = []
             for _ in cluster.ids {
                 members.append("tcp:127.0.0.1:\(try await freePort())")
                 endpoints.append("tcp:127.0.0.1:\(try await freePort())")

@@ -8,7 +8,8 @@ extension RealProcesses {
     struct TerminalTests {
         /// Returns the output of `raftctl` on a terminal, up to the end of its last line.
         private func atTerminal(_ arguments: [String]) async throws -> String {
-            var (terminal, program): (Int32, Int32) = (-1, -1)
+            var terminal: Int32 = -1
+            var program: Int32 = -1
             try #require(openpty(&terminal, &program, nil, nil, nil) == 0)
             defer { close(terminal) }
             defer { close(program) }

@@ -49,7 +49,8 @@ extension RealProcesses {
             }
             let store = KeyValueStore(try cluster.client().machine(KeyValueMachine.self))
             try await store.put("last", "")
-            let (events, revision) = (try await reader.value, try await store.status().revision)
+            let events = try await reader.value
+            let revision = try await store.status().revision
             #expect(events.map(\.revision) == Array(2...revision))
             #expect(
                 Set(events.map { String(decoding: $0.item.key, as: UTF8.self) }).isSuperset(of: told.acknowledged.keys))
@@ -59,7 +60,8 @@ extension RealProcesses {
         func frozenAndCutOff() async throws {
             let cluster = try await ProcessCluster.started()
             var options = RaftClientOptions()
-            (options.timeout, options.attemptTimeout) = (.seconds(isProving ? 20 : 4), .milliseconds(250))
+            options.timeout = .seconds(isProving ? 20 : 4)
+            options.attemptTimeout = .milliseconds(250)
             let request = WatchRequest(.key(Array("idle".utf8)), reportsProgress: true)
             let stream = watch(request, with: try cluster.client(options: options))
             #expect(try await stream.first { _ in true } == .watch(.created(at: 1)))

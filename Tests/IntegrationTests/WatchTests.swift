@@ -41,7 +41,8 @@ extension RealProcesses {
         func history() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
             for line in ["put a 1", "put a 2", "put ab 1"] { try await cluster.output(of: line) }
-            let (output, errors) = (cluster.path("watched"), cluster.path("errors"))
+            let output = cluster.path("watched")
+            let errors = cluster.path("errors")
             let watch = try ChildProcess(
                 [programPath("raftctl"), "watch", "a", "--revision", "3", "--output", "json", "--timeout", "1s"]
                     + cluster.endpoints(), output: output, errors: errors)

@@ -95,7 +95,8 @@ struct TailTests {
     @Test("A load goes on until each real node has written its snapshots")
     func realSnapshots() async throws {
         var load = BenchTable.durable(clients: 16, duration: 0.05)
-        (load.keys, load.snapshots) = (7, 2)
+        load.keys = 7
+        load.snapshots = 2
         let result = try await LoadedCluster.empty(load, settings: ["raft.snapshotEntries": "50"]) {
             try await $0.measure()
         }

@@ -54,7 +54,8 @@ struct ClientRoutingTests {
 
     @Test("If the leader cannot be reached, a member relays the calls (W11)", arguments: Obstacle.allCases)
     func relayed(obstacle: Obstacle) async throws {
-        let (own, named) = (try FakeNode.freeAddress(), try FakeNode.freeAddress())
+        let own = try FakeNode.freeAddress()
+        let named = try FakeNode.freeAddress()
         var other: FakeNode?
         if obstacle == .hanging { other = try await FakeNode.hanging(at: named) }
         if obstacle == .otherCluster { other = try await FakeNode.start(at: named, cluster: "other") { _, _ in .ok() } }

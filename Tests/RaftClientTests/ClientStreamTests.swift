@@ -20,7 +20,8 @@ struct ClientStreamTests {
 
     private func client(_ addresses: RaftAddress..., checkingEvery interval: Duration = .seconds(20)) -> RaftClient {
         var options = RaftClientOptions()
-        (options.timeout, options.attemptTimeout) = (.seconds(60), interval)
+        options.timeout = .seconds(60)
+        options.attemptTimeout = interval
         return RaftClient(endpoints: addresses, options: options)
     }
 
@@ -170,7 +171,9 @@ struct ClientStreamTests {
     @Test("A stream has each line once while the servers of two members end, and brings the refusals of its queries")
     func realNodes() async throws {
         let network = MemoryNetwork()
-        var (nodes, servers, addresses): ([Raft<Tape>], [ClientServer], [RaftAddress]) = ([], [], [])
+        var nodes: [Raft<Tape>] = []
+        var servers: [ClientServer] = []
+        var addresses: [RaftAddress] = []
         for id in 1...3 as ClosedRange<UInt64> {
             let node = try await Raft.start(
                 Tape(), as: NodeID(id), storage: .memory, transport: .memory("\(id)", on: network), tracer: .silent)

@@ -85,9 +85,11 @@ struct ConnectionStreamsTests {
     @Test("The streams of a connection and of a node are limited")
     func limits() throws {
         var limits = ClientLimits()
-        (limits.maximumStreams, limits.maximumStreamsOfNode) = (2, 3)
+        limits.maximumStreams = 2
+        limits.maximumStreamsOfNode = 3
         let harness = SessionHarness(limits: limits)
-        let (first, second) = (try harness.greeted(), try harness.greeted())
+        let first = try harness.greeted()
+        let second = try harness.greeted()
         try harness.send([Self.open(), Self.open(), Self.open()], on: first)
         #expect(try serve([], harness, on: first) == ["overloaded", "cursor", "cursor"])
         try harness.send([Self.open(), Self.open()], on: second)
@@ -119,7 +121,8 @@ struct ConnectionStreamsTests {
         limits.maximumUnreadBytes = 400_000
         let harness = SessionHarness(limits: limits)
         let lines = [String(repeating: "x", count: 100_000)]
-        let (slow, quick) = (try stuck(50, harness), try harness.greeted())
+        let slow = try stuck(50, harness)
+        let quick = try harness.greeted()
         #expect(try serve(lines, harness, on: slow).isEmpty)
         harness.loop.advanceTime(by: .seconds(10))
         #expect(harness.hub.unsentParts.hasRoom && harness.hub.unread.isEmpty && slow.isActive)
@@ -139,7 +142,8 @@ struct ConnectionStreamsTests {
         limits.maximumUnreadBytes = 50_000
         let harness = SessionHarness(limits: limits)
         let lines = [String(repeating: "x", count: 100_000)]
-        let (quick, slow) = (try harness.greeted(), try stuck(1, harness))
+        let quick = try harness.greeted()
+        let slow = try stuck(1, harness)
         try harness.send([Self.open(at: 1)], on: quick)
         #expect(try serve(lines, harness, on: quick) == ["cursor"])
         try harness.send([Self.next(1)], on: quick)

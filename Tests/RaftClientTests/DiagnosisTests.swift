@@ -21,7 +21,8 @@ struct DiagnosisTests {
     }
 
     private static func quorums() throws -> [Case] {
-        let (three, five) = (try SampleCluster(), try SampleCluster(voters: [1, 2, 3, 4, 5]))
+        let three = try SampleCluster()
+        let five = try SampleCluster(voters: [1, 2, 3, 4, 5])
         let joint = try SampleCluster(voters: [1, 2, 3, 4, 5], old: [1, 2, 3])
         let learners = try SampleCluster(learners: [4, 5])
         let witness = try SampleCluster(witnesses: [3])
@@ -273,12 +274,19 @@ struct DiagnosisTests {
     @Test("A view survives its encoding, a report may have later fields, and one that is cut short is refused")
     func codec() throws {
         var report = MemberReport(Samples.status, state: .snapshot)
-        (report.hasCommittedInTerm, report.stateDiffers, report.lost) = (false, true, [2: .seconds(4), 7: .zero])
+        report.hasCommittedInTerm = false
+        report.stateDiffers = true
+        report.lost = [2: .seconds(4), 7: .zero]
         report.snapshot = RaftStatus.Transfer(index: 1, bytes: 3, acknowledgedBytes: 2)
-        (report.usedBytes, report.reads, report.installedSnapshots, report.commitTimes) = (4, 5, 6, [7, 8])
+        report.usedBytes = 4
+        report.reads = 5
+        report.installedSnapshots = 6
+        report.commitTimes = [7, 8]
         report.isDiskStalled = true
         report.programVersion = 9
-        (report.refusals.after, report.refusals.through, report.refusals.indexes) = (10, 14, [11, 13])
+        report.refusals.after = 10
+        report.refusals.through = 14
+        report.refusals.indexes = [11, 13]
         report.refusalDifference = RefusalDifference(index: 11, refusedBy: 2, appliedBy: 3)
         report.machineProblems = [StateMachineProblem("wrong", advice: "repair it")]
         let view = ClusterView(own: report, others: [MemberReport(Samples.status, state: .ready)])

@@ -80,7 +80,8 @@ struct TraceCommandTests {
     @Test("A recording is not saved through a link or a pipe", arguments: [false, true])
     func trap(isPipe: Bool) throws {
         let directory = try TemporaryDirectory()
-        let (trap, victim) = (directory.path + "/3.trace", directory.path + "/victim")
+        let trap = directory.path + "/3.trace"
+        let victim = directory.path + "/victim"
         #expect((isPipe ? mkfifo(trap, 0o600) : symlink(victim, trap)) == 0)
         let failure = #expect(throws: Failure.self) { try RecordingFile.write([1], to: trap) }
         #expect(failure?.message.hasPrefix("\(trap) is not a regular file and was not changed") == true)

@@ -11,7 +11,8 @@ struct TransactionTextTests {
 
     @Test("Each condition and each operation has its meaning")
     func meaning() throws {
-        let (a, b) = (Array("a".utf8), Array("b".utf8))
+        let a = Array("a".utf8)
+        let b = Array("b".utf8)
         let text = """
             if exists a and missing b and value a != b and version a > 1  # a comment
             and created a < 2 and modified a = 3 and lease a = 1f and lease b = none

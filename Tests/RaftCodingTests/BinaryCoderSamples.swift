@@ -126,7 +126,9 @@ extension BinaryCoderTests {
         private enum Keys: CodingKey { case left, right, tail }
 
         init(left: [Int], right: [String: Int], tail: Int) {
-            (self.left, self.right, self.tail) = (left, right, tail)
+            self.left = left
+            self.right = right
+            self.tail = tail
         }
 
         init(from decoder: any Decoder) throws {
@@ -144,7 +146,8 @@ extension BinaryCoderTests {
             var container = encoder.container(keyedBy: Keys.self)
             var right = container.nestedContainer(keyedBy: Name.self, forKey: .right)
             var left = container.nestedUnkeyedContainer(forKey: .left)
-            var (numbers, pairs) = (self.left[...], self.right.sorted { $0.key > $1.key }[...])
+            var numbers = self.left[...]
+            var pairs = self.right.sorted { $0.key > $1.key }[...]
             try container.encode(tail, forKey: .tail)
             while !numbers.isEmpty || !pairs.isEmpty {
                 if let number = numbers.popFirst() { try left.encode(number) }

@@ -10,7 +10,12 @@ struct DataTests {
         var parts: [Bytes?]
         var hashes: Set<Bytes>
 
-        init(_ bytes: Bytes) { (body, thumbnail, parts, hashes) = (bytes, bytes, [bytes, nil], [bytes]) }
+        init(_ bytes: Bytes) {
+            body = bytes
+            thumbnail = bytes
+            parts = [bytes, nil]
+            hashes = [bytes]
+        }
     }
 
     @Test("Data has the bytes of an array, alone and inside other values", arguments: [0, 1, 254, 255, 70_000])

@@ -23,7 +23,8 @@ struct GuideDefaultsTests {
                 .filter { $0.hasSuffix(".md") }.map { folder + "/" + $0 }
         }
         for page in pages {
-            var (prose, isSkipped) = ([""], false)
+            var prose = [""]
+            var isSkipped = false
             for line in try Article(page).text.utf8.split(separator: 10, omittingEmptySubsequences: false) {
                 let line = Substring(line).drop { $0 == " " }
                 if ["```", "<!-- generated", "<!-- end"].contains(where: line.hasPrefix) { isSkipped.toggle() }

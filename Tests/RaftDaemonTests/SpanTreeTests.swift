@@ -66,7 +66,8 @@ struct SpanTreeTests {
         #expect(!tree.contains("\u{1b}") && tree.contains("x [2Jy z") && !tree.contains("circle"))
         let chain = (0..<20_000).map { number in
             var span = spans[0]
-            (span.span, span.parent) = ("\(number + 1)", "\(number)")
+            span.span = "\(number + 1)"
+            span.parent = "\(number)"
             return span
         }
         #expect(SpanTree.all(of: chain)[0].description.utf8.count { $0 == UInt8(ascii: "\n") } == 1 + 20_000)

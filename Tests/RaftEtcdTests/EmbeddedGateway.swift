@@ -165,7 +165,14 @@ final class Client {
         try call("KV/Put", PBPut(key, value, lease: lease))
     }
 
-    func grant(_ id: Int64) throws { try call("Lease/LeaseGrant", PBGrant.with { ($0.id, $0.ttl) = (id, 10) }) }
+    func grant(_ id: Int64) throws {
+        try call(
+            "Lease/LeaseGrant",
+            PBGrant.with {
+                $0.id = id
+                $0.ttl = 10
+            })
+    }
 }
 
 /// The client's side of one call.
@@ -179,7 +186,10 @@ final class ClientStream {
     private var ending: EtcdError?
     private(set) var hasEnded = false
 
-    fileprivate init(_ id: HTTP2StreamID, of client: Client) { (self.id, self.client) = (id, client) }
+    fileprivate init(_ id: HTTP2StreamID, of client: Client) {
+        self.id = id
+        self.client = client
+    }
 
     var failure: EtcdError? {
         client.gateway.settle()
@@ -231,7 +241,11 @@ func data(_ text: String) -> Data { Data(text.utf8) }
 
 extension PBPut {
     init(_ key: String, _ value: String = "", lease: Int64 = 0) {
-        self = .with { ($0.key, $0.value, $0.lease) = (data(key), data(value), lease) }
+        self = .with {
+            $0.key = data(key)
+            $0.value = data(value)
+            $0.lease = lease
+        }
     }
 }
 #endif

@@ -54,7 +54,8 @@ struct EtcdCallTests {
     @Test("A role allows only its calls (N3)")
     func roles() throws {
         try EmbeddedGateway.run { gateway, _ in
-            let (reader, writer) = (try gateway.connect(as: .read), try gateway.connect(as: .write))
+            let reader = try gateway.connect(as: .read)
+            let writer = try gateway.connect(as: .write)
             let read = PBTxn.with { $0.success = [.with { $0.requestRange.key = data("a") }] }
             let write = PBTxn.with { $0.failure = [.with { $0.requestPut = PBPut("a") }] }
             try reader.call("KV/Txn", read)
@@ -138,7 +139,8 @@ struct EtcdCallTests {
     func pendingWork() throws {
         try EmbeddedGateway.run(with: { $0.limits.readBytes = 7000 }) { gateway, client in
             var range = PBRange()
-            (range.key, range.rangeEnd) = (Data(repeating: 1, count: 1000), data("z"))
+            range.key = Data(repeating: 1, count: 1000)
+            range.rangeEnd = data("z")
             let read = PBTxn.with { $0.success = [.with { $0.requestRange = range }] }
             let streams = try (0..<3).map { _ in
                 defer { gateway.settle() }
@@ -177,7 +179,8 @@ struct EtcdCallTests {
     @Test("At a shutdown, streams end, a call under way is answered, and the connection closes")
     func shutdown() throws {
         try EmbeddedGateway.run { gateway, client in
-            let (watch, put) = (try client.open("Watch/Watch"), try client.open("KV/Put"))
+            let watch = try client.open("Watch/Watch")
+            let put = try client.open("KV/Put")
             gateway.settle()
             client.socket.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
             #expect(watch.failure == .stopped && client.hasGoAway && client.socket.isActive)

@@ -12,7 +12,10 @@ import Testing
 
 @Suite("One client of etcd's API does not stop the others, or fill the memory")
 struct EtcdGreedyClientTests {
-    private let all = PBRange.with { ($0.key, $0.rangeEnd) = (data("a"), data("z")) }
+    private let all = PBRange.with {
+        $0.key = data("a")
+        $0.rangeEnd = data("z")
+    }
     private let large = String(repeating: "v", count: 400_000)
 
     /// Returns a transaction that puts a key and reads all.
@@ -192,7 +195,11 @@ struct EtcdGreedyClientTests {
 
     @Test("A list that is encoded in pages is the same reply", arguments: [Format.grpc, .json], [0, 1, 3])
     func pieces(format: Format, pages: Int) throws {
-        var whole = PBRangeReply.with { ($0.header.revision, $0.count, $0.more) = (5, 7, true) }
+        var whole = PBRangeReply.with {
+            $0.header.revision = 5
+            $0.count = 7
+            $0.more = true
+        }
         let rest = whole
         var list = ListReply(format, in: ReplyRoom(bytes: .max))
         try list.add(PBRangeReply())
@@ -221,7 +228,12 @@ struct EtcdGreedyClientTests {
                 _ = try stream.replies()
                 return stream
             }
-            try client.call("KV/DeleteRange", PBDelete.with { ($0.key, $0.rangeEnd) = (all.key, all.rangeEnd) })
+            try client.call(
+                "KV/DeleteRange",
+                PBDelete.with {
+                    $0.key = all.key
+                    $0.rangeEnd = all.rangeEnd
+                })
             #expect(try watches[0].replies().map(\.compactRevision) == [6])
             #expect(try watches[1].replies().map(\.events.count) == [3])
         }

@@ -13,7 +13,11 @@ import Testing
 @Suite("Leases, locks and elections of etcd's API")
 struct EtcdLockTests {
     private func candidate(_ lease: Int64, _ value: String = "") -> PBCandidate {
-        .with { ($0.name, $0.lease, $0.value) = (data("name"), lease, data(value)) }
+        .with {
+            $0.name = data("name")
+            $0.lease = lease
+            $0.value = data(value)
+        }
     }
 
     @Test("Keep-alives of all connections share one command, and are answered in order")
@@ -88,7 +92,10 @@ struct EtcdLockTests {
             }
             #expect(try calls[0].replies(as: PBLeaderReply.self).isEmpty && gateway.server.watches.bytes == 0)
             for value in ["two", "three"] { try client.put("name/leader", value) }
-            let others = PBDelete.with { ($0.key, $0.rangeEnd) = (data("name/l"), data("name/y")) }
+            let others = PBDelete.with {
+                $0.key = data("name/l")
+                $0.rangeEnd = data("name/y")
+            }
             try client.call("KV/DeleteRange", others)
             gateway.work()
             let values = try calls[...1].map { try $0.replies(as: PBLeaderReply.self).map(\.kv.value) }
@@ -143,7 +150,10 @@ struct EtcdLockTests {
             for lease: Int64 in [1, 2] { try client.grant(lease) }
             let first = try client.call("Election/Campaign", candidate(1, "one"), as: PBCampaignReply.self).leader
             let second = try client.open("Election/Campaign", candidate(2, "two"))
-            let proclaim = PBProclaim.with { ($0.leader, $0.value) = (first, data("new")) }
+            let proclaim = PBProclaim.with {
+                $0.leader = first
+                $0.value = data("new")
+            }
             try client.call("Election/Proclaim", proclaim)
             #expect(!second.hasEnded)
             try client.call("Election/Resign", proclaim)

@@ -51,7 +51,10 @@ struct EtcdSocketTests {
             },
             client: { endpoint, command in
                 guard case .put(let put) = command else { return .notDone }
-                let request = PBPut.with { ($0.key, $0.value) = (Data(put.key), Data(put.value)) }
+                let request = PBPut.with {
+                    $0.key = Data(put.key)
+                    $0.value = Data(put.value)
+                }
                 let reply = try await Self.post("kv/put", request, port: Int(endpoint.port))
                 guard let done = try? PBPutReply(jsonString: reply) else {
                     return reply.contains("timed out") ? .unknown : .notDone
@@ -74,9 +77,16 @@ struct EtcdSocketTests {
         let running = Task { try await server.run() }
         defer { running.cancel() }
 
-        let range = PBRange.with { ($0.key, $0.rangeEnd) = (Data([0]), Data([0])) }
+        let range = PBRange.with {
+            $0.key = Data([0])
+            $0.rangeEnd = Data([0])
+        }
         let txn = PBTxn.with { $0.success = [.with { $0.requestRange = range }] }
-        let delete = PBDelete.with { ($0.key, $0.rangeEnd, $0.prevKv) = (Data([0]), Data([0]), true) }
+        let delete = PBDelete.with {
+            $0.key = Data([0])
+            $0.rangeEnd = Data([0])
+            $0.prevKv = true
+        }
         for (path, request) in [("range", range), ("txn", txn), ("deleterange", delete)]
             as [(String, any SwiftProtobuf.Message)]
         {

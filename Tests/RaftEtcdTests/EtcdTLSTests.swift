@@ -26,7 +26,9 @@ struct EtcdTLSTests {
         private var text = ""
 
         init(_ request: String, until end: String, result: EventLoopPromise<String>) {
-            (self.request, self.end, self.result) = (request, end, result)
+            self.request = request
+            self.end = end
+            self.result = result
         }
 
         func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {

@@ -20,7 +20,10 @@ struct EtcdWatchTests {
         -> ClientStream
     {
         let stream = try client.open("Watch/Watch")
-        var request = PBWatch.with { ($0.createRequest.key, $0.createRequest.rangeEnd) = (data("a"), data("z")) }
+        var request = PBWatch.with {
+            $0.createRequest.key = data("a")
+            $0.createRequest.rangeEnd = data("z")
+        }
         change(&request.createRequest)
         try stream.send(request)
         #expect(try stream.replies().map(\.created) == [true])
@@ -32,7 +35,8 @@ struct EtcdWatchTests {
     @Test("A slow stream holds little memory, delays no other, misses nothing, and gets progress after its events")
     func slowStream() throws {
         try EmbeddedGateway.run { gateway, client in
-            let (slow, fast) = (try watch(client), try watch(client))
+            let slow = try watch(client)
+            let fast = try watch(client)
             slow.reads = false
             for _ in 2...21 { try client.put("a", large) }
             try slow.send(progress)
@@ -49,7 +53,8 @@ struct EtcdWatchTests {
     @Test("A watch that is behind a compaction is cancelled, and one that is not goes on")
     func compaction() throws {
         try EmbeddedGateway.run { _, client in
-            let (slow, fast) = (try watch(client), try watch(client))
+            let slow = try watch(client)
+            let fast = try watch(client)
             slow.reads = false
             for _ in 2...9 { try client.put("a", large) }
             try client.call("KV/Compact", PBAtRevision.with { $0.revision = 9 })
@@ -98,8 +103,14 @@ struct EtcdWatchTests {
     func progressRules() throws {
         try EmbeddedGateway.run(with: { $0.progressInterval = .seconds(5) }) { gateway, client in
             let busy = try watch(client) { $0.progressNotify = true }
-            let quiet = try watch(client) { ($0.progressNotify, $0.key) = (true, data("b")) }
-            let future = try watch(client) { ($0.progressNotify, $0.startRevision) = (true, 4) }
+            let quiet = try watch(client) {
+                $0.progressNotify = true
+                $0.key = data("b")
+            }
+            let future = try watch(client) {
+                $0.progressNotify = true
+                $0.startRevision = 4
+            }
             let empty = try client.open("Watch/Watch")
             try client.put("a")
             for stream in [future, empty] { try stream.send(progress) }
@@ -128,8 +139,16 @@ struct EtcdWatchTests {
         try EmbeddedGateway.run(with: { $0.maximumRequestBytes = 120_000 }) { _, client in
             for key in ["a", "b", "c", "d", "e"] { try client.put(key, large) }
             let whole = try watch(client) { $0.prevKv = true }
-            let split = try watch(client) { ($0.prevKv, $0.fragment) = (true, true) }
-            try client.call("KV/DeleteRange", PBDelete.with { ($0.key, $0.rangeEnd) = (data("a"), data("z")) })
+            let split = try watch(client) {
+                $0.prevKv = true
+                $0.fragment = true
+            }
+            try client.call(
+                "KV/DeleteRange",
+                PBDelete.with {
+                    $0.key = data("a")
+                    $0.rangeEnd = data("z")
+                })
             #expect(try whole.replies().map(\.events.count) == [5])
             let parts = try split.replies()
             #expect(parts.map(\.events.count) == [2, 2, 1] && parts.map(\.fragment) == [true, true, false])
@@ -153,7 +172,9 @@ struct EtcdWatchTests {
             let call = Call(1, RequestHead(), on: Connection(client.socket, role: .read, in: gateway.server))
             defer { call.close() }
             let group = WatchGroup(of: call, in: gateway.server.watches)
-            var (index, watchers, random) = (SpanIndex(), [Watcher](), SeededRandom(seed: 1))
+            var index = SpanIndex()
+            var watchers = [Watcher]()
+            var random = SeededRandom(seed: 1)
             for _ in 0..<300 {
                 let key = UInt8.random(in: 1...40, using: &random)
                 let ends: [[UInt8]] = [[], [0], [key + 1], [key + 3], [key + 9]]

@@ -47,7 +47,8 @@ struct RecordFileTests {
     func cutOff() throws {
         let images = try images()
         for position in 1..<images.count {
-            let (before, after) = (images[position - 1], images[position])
+            let before = images[position - 1]
+            let after = images[position]
             for length in Set([before.count, before.count + 1, before.count + 11, before.count + 12, after.count - 1]) {
                 // The header is the old one, because it is written only after the record is on disk.
                 try TestDirectory.write(before + after[before.count..<min(length, after.count - 1)], to: path)

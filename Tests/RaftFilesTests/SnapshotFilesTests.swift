@@ -79,7 +79,8 @@ struct SnapshotFilesTests {
         let storage = try place.open()
         defer { storage.close() }
         try storage.commit([StorageBatch(group: .first, entries: StorageSamples.commands(1, 20, term: 2))])
-        let (earlier, named) = (try StorageSamples.snapshot(at: 5), try StorageSamples.snapshot(at: 10))
+        let earlier = try StorageSamples.snapshot(at: 5)
+        let named = try StorageSamples.snapshot(at: 10)
         _ = try storage.bodies.resume(earlier, for: .first)
         _ = try storage.bodies.resume(earlier, for: GroupID(rawValue: 2))
         try write(named, to: storage)
@@ -147,7 +148,8 @@ struct SnapshotFilesTests {
     func wrongIdentity() throws {
         let storage = try place.open()
         defer { storage.close() }
-        let (first, second) = (try StorageSamples.snapshot(at: 10), try StorageSamples.snapshot(at: 11))
+        let first = try StorageSamples.snapshot(at: 10)
+        let second = try StorageSamples.snapshot(at: 11)
         let received = try storage.bodies.resume(first, for: .first)
         #expect(storageError { try received.finish(as: first) }?.code == .misuse)
         try StorageSamples.body(of: first.id).withUnsafeBytes { try received.append($0) }

@@ -9,7 +9,8 @@ import Testing
 @Suite("The conformance of GRDBMachine")
 struct ConformanceTests {
     private static func command(_ random: inout SeededRandom) -> Scripts.Command {
-        let (name, number) = (random.index(below: 6), random.index(below: 8))
+        let name = random.index(below: 6)
+        let number = random.index(below: 8)
         let commands: [Scripts.Command] = [
             Scripts.Command(
                 "INSERT INTO item (name, value) VALUES (\(name), randomblob(\(number * 500)));"
@@ -38,7 +39,8 @@ struct ConformanceTests {
 
     private func check(seed: UInt64, writeAheadLimit: Int) async throws {
         var options = StoredMachineConformanceOptions()
-        (options.seed, options.recorder) = (seed, .systemCalls)
+        options.seed = seed
+        options.recorder = .systemCalls
         let suite = StoredMachineConformance(
             options: options, make: { GRDBMachine(Scripts(), at: $0 + "/state", writeAheadLimit: writeAheadLimit) },
             command: Self.command,

@@ -165,10 +165,10 @@ struct DatabaseFileTests {
         "A copy leaves out free pages, and its receiver can use them (S11)",
         arguments: [1, 1015, 1016, 1017, 1018, 2500], [false, true])
     func freePages(count: Int, areAtEnd: Bool) throws {
-        let (one, other) = (try OpenStore(), try OpenStore())
-        let (old, kept) = (
-            "CREATE TABLE old AS SELECT zeroblob(\(count * 4092 - 3000))", "CREATE TABLE dbstat AS SELECT 7"
-        )
+        let one = try OpenStore()
+        let other = try OpenStore()
+        let old = "CREATE TABLE old AS SELECT zeroblob(\(count * 4092 - 3000))"
+        let kept = "CREATE TABLE dbstat AS SELECT 7"
         try one.commit(Scripts.Command(areAtEnd ? "\(kept); \(old)" : "\(old); \(kept)"))
         try one.commit("DROP TABLE old")
         #expect(try one.store.answer("PRAGMA freelist_count") == ["\(count)"])
@@ -228,7 +228,8 @@ struct DatabaseFileTests {
 
     @Test("A read and a view that outlive an install see the old state, and do not harm the new one (C13)")
     func installUnderReaders() throws {
-        let (one, other) = (try OpenStore(), try OpenStore())
+        let one = try OpenStore()
+        let other = try OpenStore()
         try one.commit("INSERT INTO item (name) VALUES ('old')")
         try other.commit("INSERT INTO item (name) VALUES ('new')")
         let digest = try one.digest()
@@ -253,7 +254,8 @@ struct DatabaseFileTests {
             INSERT INTO search VALUES ('one two');
             INSERT INTO item (name, value) VALUES ('a', 1)
             """
-        let (one, other) = (try OpenStore(), try OpenStore())
+        let one = try OpenStore()
+        let other = try OpenStore()
         try one.commit(schema)
         try one.commit(#"INSERT INTO "a ""b" VALUES ('x', 2), ('y', 1)"#)
         try other.apply("CREATE TABLE gap AS SELECT zeroblob(90000)")
@@ -294,7 +296,8 @@ struct DatabaseFileTests {
         try one.commit(Self.fill)
         let store = one.store
         let isDone = Atomic(false)
-        let (readers, started) = (DispatchGroup(), DispatchSemaphore(value: 0))
+        let readers = DispatchGroup()
+        let started = DispatchSemaphore(value: 0)
         for _ in 1...2 where query != nil {
             readers.enter()
             Thread.detachNewThread {
@@ -318,7 +321,8 @@ struct DatabaseFileTests {
 
     @Test("Pages that wait in the log count against the room, and free pages for it, unless they are holes (D15)")
     func room() throws {
-        let (one, other) = (try OpenStore(), try OpenStore())
+        let one = try OpenStore()
+        let other = try OpenStore()
         func megabytes(_ open: OpenStore) throws -> Int {
             try #require(open.store.measureDisk()).reusable / 1_000_000
         }

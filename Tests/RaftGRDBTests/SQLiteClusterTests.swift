@@ -23,13 +23,15 @@ struct SQLiteClusterTests {
 
     private func storage(_ folder: String) -> StorageProvider {
         var options = LMDBOptions()
-        (options.reserve, options.writeAheadLogBytes) = (0, 1 << 16)
+        options.reserve = 0
+        options.writeAheadLogBytes = 1 << 16
         return .lmdb(at: "\(directory.path)/\(folder)/data", options: options)
     }
 
     private func start(_ id: NodeID, in folder: String? = nil) async throws -> Node {
         var options = RaftOptions()
-        (options.snapshotRetained, options.snapshotPinned) = (0, 0)
+        options.snapshotRetained = 0
+        options.snapshotPinned = 0
         return try await Raft.start(
             store(id), as: id, storage: storage(folder ?? "\(id)"), transport: .memory("\(id)", on: network),
             options: options, tracer: .silent)

@@ -15,7 +15,9 @@ struct Scripts: GRDBApplication {
 
         init(stringLiteral sql: String) { self.sql = sql }
         init(_ sql: String, at date: Date? = nil, catching: Catching = .nothing) {
-            (self.sql, self.date, self.catching) = (sql, date, catching)
+            self.sql = sql
+            self.date = date
+            self.catching = catching
         }
     }
 

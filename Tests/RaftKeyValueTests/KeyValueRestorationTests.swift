@@ -37,7 +37,8 @@ struct KeyValueRestorationTests {
     @Test("A restore has no visible effect until its end, and then replaces keys, leases and history (Q1)")
     mutating func atomic() throws {
         try apply(.grant(1, timeToLive: .seconds(5)))
-        let (before, status) = (Array(machine.items), machine.status)
+        let before = Array(machine.items)
+        let status = machine.status
         let lease = KeyValueLease(id: 2, timeToLive: .seconds(30), deadline: .seconds(1))
         #expect(try apply(.beginRestore(7)) == .restoring(next: 0))
         #expect(try apply(.restore(7, chunk: 0, items: items(0..<3), leases: [lease])) == .restoring(next: 1))

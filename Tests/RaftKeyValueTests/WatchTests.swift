@@ -51,7 +51,8 @@ struct WatchTests {
     @Test("A watch begins now, in the past or in the future, and has only the keys of its span")
     func starts() async throws {
         try await put("a1", "b")
-        let (now, past) = (try await watch(WatchRequest(a)), try await watch(WatchRequest(a, from: 1)))
+        let now = try await watch(WatchRequest(a))
+        let past = try await watch(WatchRequest(a, from: 1))
         let future = try await watch(WatchRequest(a, from: 6))
         let single = try await watch(WatchRequest(.key(Array("a".utf8))))
         try await put("a2", "a", "a3", "b")
@@ -76,7 +77,8 @@ struct WatchTests {
 
     @Test("The compaction of other keys does not end a watch, but that of a change which it has not read does")
     func compaction() async throws {
-        let (idle, slow) = (try await watch(WatchRequest(a)), try await watch(WatchRequest(.all)))
+        let idle = try await watch(WatchRequest(a))
+        let slow = try await watch(WatchRequest(.all))
         try await put("b", "b", "b")
         try await compact()
         try await put("a")
@@ -127,7 +129,8 @@ struct WatchTests {
         // In bytes, as for a client that goes to another member after each part.
         let node = AnyStateMachine(machine)
         var cursor = try KeyValueQuery.watch(WatchRequest(a, from: 1, withPrevious: true)).encoded()
-        var (events, fragments): ([KeyValueEvent], Int) = ([], 0)
+        var events: [KeyValueEvent] = []
+        var fragments: Int = 0
         while true {
             let part = try node.stream(cursor, after: .unknown)
             cursor = try #require(part.next)
@@ -146,7 +149,8 @@ struct WatchTests {
     @Test("A watch keeps its bytes")
     func bytes() throws {
         var request = WatchRequest(.key([97]), from: 258, omitting: [.delete], reportsProgress: true)
-        (request.isCreated, request.skipped) = (true, 3)
+        request.isCreated = true
+        request.skipped = 3
         let encoded = try KeyValueQuery.watch(request).encoded()
         #expect(encoded.dropFirst() == [6, 1, 0, 97, 0, 0, 0b11_1001, 2, 1, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0])
         #expect(try encoded.withUnsafeBytes { try KeyValueQuery(decoding: $0) } == .watch(request))

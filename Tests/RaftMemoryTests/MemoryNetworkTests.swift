@@ -34,8 +34,10 @@ struct MemoryNetworkTests {
 
     @Test("A peer that is removed from the list is disconnected at both ends, and gets no more messages")
     func removedPeer() async throws {
-        let (here, there) = (Listener(), Listener())
-        let (first, second) = (try await start(one, here), try await start(two, there))
+        let here = Listener()
+        let there = Listener()
+        let first = try await start(one, here)
+        let second = try await start(two, there)
         first.updatePeers([Peer(id: 2, addresses: ["memory:2"])])
         #expect(here.words == ["connected 2/1"] && there.words == ["connected 1/1"])
         first.send(EnvelopeSamples(from: one, to: two).heartbeat(1))
@@ -57,8 +59,11 @@ struct MemoryNetworkTests {
 
     @Test("A new member at the address of an old one gets only its own messages (N1)")
     func otherIncarnation() async throws {
-        let (here, there, later) = (Listener(), Listener(), Listener())
-        let (first, second) = (try await start(one, here), try await start(two, there))
+        let here = Listener()
+        let there = Listener()
+        let later = Listener()
+        let first = try await start(one, here)
+        let second = try await start(two, there)
         first.updatePeers([Peer(id: 2, addresses: ["memory:2"])])
         first.send(EnvelopeSamples(from: one, to: two).heartbeat(1))
         first.flush()
@@ -82,7 +87,8 @@ struct MemoryNetworkTests {
         do {
             let there = Listener()
             listener = there
-            let (first, second) = (try await start(one, Listener()), try await start(two, there))
+            let first = try await start(one, Listener())
+            let second = try await start(two, there)
             first.updatePeers([Peer(id: 2, addresses: ["memory:2"])])
             first.send(EnvelopeSamples(from: one, to: two).heartbeat(1))
             #expect(there.envelopes.count == 1)
@@ -95,8 +101,10 @@ struct MemoryNetworkTests {
 
     @Test("A message in the name of another member is not delivered (N1)")
     func otherSender() async throws {
-        let (here, there) = (Listener(), Listener())
-        let (first, second) = (try await start(one, here), try await start(two, there))
+        let here = Listener()
+        let there = Listener()
+        let first = try await start(one, here)
+        let second = try await start(two, there)
         first.updatePeers([Peer(id: 2, addresses: ["memory:2"])])
         first.send(EnvelopeSamples(from: Member(id: 3, incarnation: 1), to: two).heartbeat(1))
         first.send(EnvelopeSamples(from: one, to: two).heartbeat(2))

@@ -58,7 +58,8 @@ struct OutputsTests {
     @Test("A reader that is too far behind gets one gap, and does not delay another one")
     func slowReader() async {
         let feed = OutputFeed<Int>()
-        var (slow, quick) = (feed.subscribe().makeAsyncIterator(), feed.subscribe().makeAsyncIterator())
+        var slow = feed.subscribe().makeAsyncIterator()
+        var quick = feed.subscribe().makeAsyncIterator()
         for number in 0...OutputFeed<Int>.capacity {
             feed.collect(number, at: 1)
             feed.publish()
@@ -88,7 +89,8 @@ struct OutputsTests {
     func freeing() async {
         final class Value: Sendable {}
         let feed = OutputFeed<Value>()
-        var (idle, reader) = (Optional(feed.subscribe()), feed.subscribe().makeAsyncIterator())
+        var idle = Optional(feed.subscribe())
+        var reader = feed.subscribe().makeAsyncIterator()
         weak var published: Value?
         do {
             let value = Value()

@@ -78,7 +78,8 @@ struct StreamTests {
 
     @Test("A new member refuses streams until it has the snapshot, and ends them when it is removed (R8)")
     func snapshotAndRemoval() async throws {
-        let (leader, new) = (try await startAlone(), try await start(2))
+        let leader = try await startAlone()
+        let new = try await start(2)
         #expect(await end(of: new.stream("total", .stale)) == .tooStale)
         _ = try await leader.propose(7)
         _ = try await leader.compact()
@@ -96,7 +97,8 @@ struct StreamTests {
     @Test("A stream ends with its task, and with its node")
     func ended() async throws {
         let node = try await startAlone()
-        let (first, second) = (try await opened(on: node), try await opened(on: node))
+        let first = try await opened(on: node)
+        let second = try await opened(on: node)
         let reader = Task { await end(of: first) }
         await Task.yield()
         reader.cancel()

@@ -28,7 +28,8 @@ struct DaemonTLSTests {
         init() async throws {
             directory = try TemporaryDirectory()
             certificates = try TestCertificates(in: directory.path + "/tls", members: [1, 2])
-            (clients, metrics) = (try await freePort(), try await freePort())
+            clients = try await freePort()
+            metrics = try await freePort()
         }
 
         func configuration(_ settings: [String] = []) throws -> NodeConfiguration {
@@ -254,7 +255,8 @@ struct DaemonTLSTests {
                 registry: try ModuleRegistry(modules: [.keyValue])))
         try await one.raft.change([.add(2, addresses: [socket], as: .learner)])
         try await one.raft.change([.remove(2)])
-        let (status, removed) = (await one.raft.status(), await two.raft.status().member)
+        let status = await one.raft.status()
+        let removed = await two.raft.status().member
         await two.shutdown()
 
         // Node 1 has missed that node 2 was added again and elected in term 3.
@@ -277,7 +279,8 @@ struct DaemonTLSTests {
     func revoked() async throws {
         let files = try await Files()
         let node = try await files.startNode()
-        let (thief, reader) = (try files.client("client-write", retries: false), try files.client("client-read"))
+        let thief = try files.client("client-write", retries: false)
+        let reader = try files.client("client-read")
         _ = try await thief.propose(Self.command)
         #expect(files.canReadMetrics("client-write"))
         let setting = "tls.revokedKeys=\(try files.certificates.fingerprint("client-write"))"

@@ -154,7 +154,8 @@ struct GatewayTLSTests {
     @Test("A revoked key ends its open connections, and a node that is not a member loses its own (N3)")
     func revocation() async throws {
         try await run { node in
-            let (client, member) = (try await connect("client-write"), try await connect("member-2"))
+            let client = try await connect("client-write")
+            let member = try await connect("member-2")
             #expect(await [client.next(), member.next()] == ["write none", "operate none"])
             let leaf = try NIOSSLCertificate.fromPEMFile(certificates.path("client-write.pem"))[0]
             let key = CertificateFields(leaf).fingerprint

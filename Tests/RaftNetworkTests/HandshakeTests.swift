@@ -74,7 +74,8 @@ struct HandshakeTests {
     private func meet(
         timeout: Duration = .seconds(30), prepare: @escaping Preparation
     ) async throws -> (server: [String], client: [String]) {
-        let (atServer, atClient) = (Log(), Log())
+        let atServer = Log()
+        let atClient = Log()
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let ended = eventLoop.makePromise(of: Void.self)
         let listener = TLSListener(
@@ -381,7 +382,8 @@ struct HandshakeTests {
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try listener.secure(channel) }
         }.bind(host: "127.0.0.1", port: 0).get()
-        let (verified, replaced) = (eventLoop.makePromise(of: Void.self), eventLoop.makePromise(of: Void.self))
+        let verified = eventLoop.makePromise(of: Void.self)
+        let replaced = eventLoop.makePromise(of: Void.self)
         let client = try await ClientBootstrap(group: eventLoop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
                 try own.secureClient(channel)
@@ -438,7 +440,8 @@ struct HandshakeTests {
             // One day in 2098.
             clock.set(4_045_000_000)
             try await channel.closeFuture.get()
-            let (own, time) = ("raft://demo/members/1, \(files.certificate)", "2098-01-01T00:00:00Z")
+            let own = "raft://demo/members/1, \(files.certificate)"
+            let time = "2098-01-01T00:00:00Z"
             #expect(
                 log.lines == [
                     expired == 1

@@ -183,7 +183,8 @@ struct MemberTests {
 
     @Test("A node at the address of another one is named, and gets no messages")
     func wrongAddress() async throws {
-        let (one, three) = (try await start(1), try await start(3))
+        let one = try await start(1)
+        let three = try await start(3)
         one.meet(2, at: three.address)
         let message = "expected node 2 at \(three.address), found node 3"
         #expect(await eventually { one.messages(of: .peerRefused).contains(message) })
@@ -195,7 +196,8 @@ struct MemberTests {
     @Test("An expired certificate is refused in both directions, and both ends say so (N3)")
     func expired() async throws {
         try test.issue("member-2", uri: "raft://demo/members/2", until: "20200201")
-        let (one, two) = (try await start(1), try await start(2))
+        let one = try await start(1)
+        let two = try await start(2)
         one.meet(2, at: two.address)
         two.meet(1, at: one.address)
         let own = "the certificate of raft://demo/members/2"
@@ -233,7 +235,8 @@ struct MemberTests {
     @Test("After new certificates, members connect again, and no message is lost")
     func renewal() async throws {
         let certificates = try Certificates(files(1), maximumAge: .seconds(6))
-        let (one, two) = (try await start(1, certificates), try await start(2))
+        let one = try await start(1, certificates)
+        let two = try await start(2)
         one.meet(2, at: two.address)
         two.meet(1, at: one.address)
         // Each makes a connection.

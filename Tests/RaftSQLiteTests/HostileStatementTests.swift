@@ -217,7 +217,8 @@ struct HostileStatementTests {
     @Test("Written bytes, patterns and columns are bounded")
     func sizes() throws {
         let bench = try Bench("CREATE TABLE t (a); CREATE TABLE w (a PRIMARY KEY) WITHOUT ROWID") {
-            ($0.limits.writtenBytes, $0.limits.commandSteps) = (10_000, 50_000)
+            $0.limits.writtenBytes = 10_000
+            $0.limits.commandSteps = 50_000
         }
         let endless = "WITH RECURSIVE r (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM r)"
         try bench.execute("INSERT INTO t VALUES (zeroblob(4000)), (zeroblob(4000))")

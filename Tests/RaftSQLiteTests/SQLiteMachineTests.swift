@@ -203,7 +203,9 @@ struct SQLiteMachineTests {
     @Test("Steps, time, results and values are bounded")
     func limits() throws {
         let bench = try Bench("CREATE TABLE t (a)") {
-            ($0.limits.commandSteps, $0.limits.commandBytes, $0.limits.queryBytes) = (10_000, 1000, 2000)
+            $0.limits.commandSteps = 10_000
+            $0.limits.commandBytes = 1000
+            $0.limits.queryBytes = 2000
             $0.queryTimeout = .milliseconds(200)
         }
         func reason(_ sql: String) throws -> String { try refusal { try bench.execute(SQLStatement(sql)) } }
@@ -237,7 +239,8 @@ struct SQLiteMachineTests {
             try history(bench)
             return try refusal { try bench.execute(insert, "DROP TABLE IF EXISTS missing") } == ""
         }
-        var (refused, allowed): (Int32, Int32) = (256, 1280)
+        var refused: Int32 = 256
+        var allowed: Int32 = 1280
         while allowed - refused > 1 {
             let middle = (refused + allowed) / 2
             if try passes(limit: middle, after: histories[0]) { allowed = middle } else { refused = middle }

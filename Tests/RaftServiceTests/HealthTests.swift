@@ -154,7 +154,8 @@ struct ProbeTests {
     @Test("A node whose event loop hangs is first not ready, and then not live")
     func hangingLoop() async throws {
         final class Clock: Sendable { let seconds = Atomic(0) }
-        let (raft, clock) = (try await start(), Clock())
+        let raft = try await start()
+        let clock = Clock()
         try await raft.bootstrap([1: directory.socket("1")])
         let monitor = HealthMonitor(raft) { .seconds(clock.seconds.load(ordering: .relaxed)) }
         @Sendable func probes(after seconds: Int) -> [Bool] {

@@ -59,7 +59,8 @@ private final class Cluster {
 
     func storage(_ id: Int) -> StorageProvider {
         var options = LMDBOptions()
-        (options.reserve, options.writeAheadLogBytes) = (0, 1 << 16)
+        options.reserve = 0
+        options.writeAheadLogBytes = 1 << 16
         return .lmdb(at: "\(directory.path)/\(id)/data", options: options)
     }
 

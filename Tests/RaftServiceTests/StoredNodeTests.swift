@@ -19,13 +19,15 @@ struct StoredNodeTests {
 
     private func storage(_ name: String) -> StorageProvider {
         var options = LMDBOptions()
-        (options.reserve, options.writeAheadLogBytes) = (0, 1 << 16)
+        options.reserve = 0
+        options.writeAheadLogBytes = 1 << 16
         return .lmdb(at: "\(directory.path)/\(name)/data", options: options)
     }
 
     private func start(_ id: Int = 1, in folder: String? = nil) async throws -> Node {
         var options = RaftOptions()
-        (options.snapshotRetained, options.snapshotPinned) = (0, 0)
+        options.snapshotRetained = 0
+        options.snapshotPinned = 0
         return try await Raft.start(
             StoredList(disks[id - 1]), as: NodeID(UInt64(id)), storage: storage(folder ?? "\(id)"),
             transport: .memory("\(id)", on: network), options: options, tracer: .silent)

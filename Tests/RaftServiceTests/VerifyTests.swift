@@ -258,7 +258,8 @@ struct VerifyTests {
 
         await trio[3].shutdown()
         var options = RaftClientOptions()
-        (options.timeout, options.retries) = (.seconds(30), false)
+        options.timeout = .seconds(30)
+        options.retries = false
         let impatient = RaftClient(endpoints: [try RaftAddress(trio.endpoint)], options: options)
         let down = try await impatient.verify()
         await impatient.close()

@@ -21,7 +21,11 @@ struct ConformanceTests {
         options.uncheckedBytes = ["raft.mdb": [144..<152, 4240..<4248]]
         // Half of the damages are in the file OWNER.
         options.damages = 300
-        if isShort { (options.crashedCommits, options.damages, options.histories) = (1, 40, 1) }
+        if isShort {
+            options.crashedCommits = 1
+            options.damages = 40
+            options.histories = 1
+        }
         return StorageConformance(options: options) { directory in
             var options = LMDBOptions()
             options.initialMapSize = 1 << 20

@@ -25,7 +25,8 @@ struct CopyingThreadTests {
     /// Returns the commit with this number, from 1 on. It replaces an entry, adds one, and may purge. Every tenth is
     /// too large for the write-ahead log.
     private static func batch(_ number: Int) -> StorageBatch {
-        let (index, term) = (LogIndex(UInt64(number)), Term(UInt64(number)))
+        let index = LogIndex(UInt64(number))
+        let term = Term(UInt64(number))
         return StorageBatch(
             group: .first, truncateAfter: index.previous,
             entries: commands(index, 2, term: term, size: number % 10 == 0 ? 9000 : 2500),

@@ -134,7 +134,10 @@ private struct SourceFile {
     /// Returns the positions of capital letters before a digit. No other function looks at every byte, so this one
     /// uses only what is quick without optimisation.
     private static func candidates(in bytes: [UInt8]) -> [Int] {
-        let (zero, nine, a, z) = (UInt8(ascii: "0"), UInt8(ascii: "9"), UInt8(ascii: "A"), UInt8(ascii: "Z"))
+        let zero = UInt8(ascii: "0")
+        let nine = UInt8(ascii: "9")
+        let a = UInt8(ascii: "A")
+        let z = UInt8(ascii: "Z")
         return bytes.withUnsafeBytes { bytes -> [Int] in
             var found: [Int] = []
             let count = bytes.count

@@ -72,7 +72,8 @@ struct StoredTestClusterTests {
     @Test("Sixteen reads can block at once, and commands go on (C13)")
     func blockingReads() async throws {
         let cluster = TestCluster(StoredList(disk))
-        let (entered, isReleased) = (Counter(), Counter())
+        let entered = Counter()
+        let isReleased = Counter()
         try await withThrowingTaskGroup(of: [Int].self) { group in
             for _ in 0..<16 {
                 group.addTask {

@@ -47,7 +47,8 @@ struct WatchingArticleTests {
         let raft = try await Raft.start(
             Log(), as: 4, storage: StorageProvider { _ in MemoryStorage() },
             transport: .memory("4", on: MemoryNetwork()))
-        let (scheduler, router) = (Scheduler(), Router())
+        let scheduler = Scheduler()
+        let router = Router()
         let scheduling = Task { await schedule(raft, scheduler) }
         let routing = Task { await route(raft, router) }
         try await raft.bootstrap([4: "memory:4"])

@@ -105,7 +105,8 @@ private enum PrivateJournal {
         // Swift's Glibc module does not have this function.
         guard let symbol = dlsym(nil, "unshare") else { throw Failure(reason: "there is no unshare") }
         let unshare = unsafeBitCast(symbol, to: (@convention(c) (Int32) -> Int32).self)
-        let (cloneFileSystem, cloneNamespace): (Int32, Int32) = (0x200, 0x20000)
+        let cloneFileSystem: Int32 = 0x200
+        let cloneNamespace: Int32 = 0x20000
         guard unshare(cloneFileSystem | cloneNamespace) == 0 else { throw Failure(reason: "unshare: \(errno)") }
         guard mount("none", "/", nil, UInt(MS_REC | MS_PRIVATE), nil) == 0, system(prepare) == 0 else {
             throw Failure(reason: "the namespace was not created")

@@ -71,7 +71,8 @@ struct SpanExporterTests {
     @Test("Spans are not written through a link or a pipe that others put there", arguments: [false, true])
     func trap(isPipe: Bool) throws {
         let directory = try TemporaryDirectory()
-        let (path, victim) = (directory.path + "/spans", directory.path + "/victim")
+        let path = directory.path + "/spans"
+        let victim = directory.path + "/victim"
         #expect((isPipe ? mkfifo(path, 0o600) : symlink(victim, path)) == 0)
         let error = #expect(throws: SpanFileError.self) { try OTLPFileExporter(path: path, resource: []) }
         #expect(error?.message.hasPrefix("cannot write spans to \(path): ") == true)

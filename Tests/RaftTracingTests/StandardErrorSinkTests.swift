@@ -53,7 +53,8 @@ struct StandardErrorSinkTests {
         let master = open("/dev/ptmx", O_RDWR | O_NOCTTY)
         defer { close(master) }
         // TIOCSPTLCK and TIOCGPTN.
-        var (isLocked, number) = (CInt(0), CInt(-1))
+        var isLocked = CInt(0)
+        var number = CInt(-1)
         try #require(ioctl(master, 0x4004_5431, &isLocked) == 0 && ioctl(master, 0x8004_5430, &number) == 0)
         let slave = open("/dev/pts/\(number)", O_WRONLY | O_NOCTTY)
         defer { close(slave) }
@@ -82,7 +83,8 @@ final class Pipe {
     init() throws {
         var ends: [CInt] = [-1, -1]
         try #require(pipe(&ends) == 0)
-        (reading, writing) = (ends[0], ends[1])
+        reading = ends[0]
+        writing = ends[1]
     }
 
     deinit {

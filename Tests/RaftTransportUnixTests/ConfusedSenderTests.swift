@@ -61,7 +61,9 @@ struct ConfusedSenderTests {
                 Counter(), as: NodeID(UInt64(id)), storage: .memory(storages[id - 1]),
                 transport: .unix(listeningOn: directory.socket("\(id)")))
         }
-        let (first, second, former) = (try await start(1), try await start(2), try await start(3))
+        let first = try await start(1)
+        let second = try await start(2)
+        let former = try await start(3)
         try await first.bootstrap([1: directory.socket("1"), 2: directory.socket("2"), 3: directory.socket("3")])
         #expect(await accept([first, second, former]))
         #expect(await eventually { await former.status().membership.voters == [1, 2, 3] })

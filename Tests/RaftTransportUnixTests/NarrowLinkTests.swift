@@ -28,7 +28,8 @@ struct NarrowLinkTests {
         /// - Returns: The share of the bandwidth that was used, and the longest wait of a heartbeat.
         mutating func run(seconds: Int64) throws -> (share: Double, wait: TimeAmount) {
             let end = now + .seconds(seconds)
-            var (total, wait) = (0, TimeAmount.zero)
+            var total = 0
+            var wait = TimeAmount.zero
             while now < end {
                 while queue.count < 20 { _ = queue.append(entries) }
                 var buffer = ByteBuffer()

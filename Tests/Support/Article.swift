@@ -20,7 +20,8 @@ public struct Article: Sendable {
 
     /// Returns whether the file contains `example`. Indentation and empty lines are ignored.
     public func holds(_ example: String) -> Bool {
-        let (text, part) = (Self.lines(text), Self.lines(example))
+        let text = Self.lines(text)
+        let part = Self.lines(example)
         guard !part.isEmpty, part.count <= text.count else { return false }
         return (0...text.count - part.count).contains { text[$0..<$0 + part.count].elementsEqual(part) }
     }

@@ -41,7 +41,12 @@ public final class ListDisk: Sendable {
     }
 
     public func fail(_ call: Call, with error: (any Error)?) { change { $0.errors[call] = error } }
-    public func put(_ content: Content) { change { ($0.committed, $0.synced) = (content, content) } }
+    public func put(_ content: Content) {
+        change {
+            $0.committed = content
+            $0.synced = content
+        }
+    }
     public func cutPower() { change { $0.committed = $0.synced } }
 
     fileprivate func check(_ call: Call) throws {

@@ -16,10 +16,15 @@ extension TestCertificates {
         usage: String = "serverAuth, clientAuth", signer: String? = nil, isAuthority: Bool = false,
         extensions: String = ""
     ) throws {
-        var (signing, chain) = ("-cert authorities.pem -keyfile authority.key", "")
+        var signing = "-cert authorities.pem -keyfile authority.key"
+        var chain = ""
         if let signer {
-            (signing, chain) = ("-cert \(signer).pem -keyfile \(signer).key", "\(signer).pem")
-            if signer == name { (signing, chain) = ("-selfsign -keyfile \(name).key", "") }
+            signing = "-cert \(signer).pem -keyfile \(signer).key"
+            chain = "\(signer).pem"
+            if signer == name {
+                signing = "-selfsign -keyfile \(name).key"
+                chain = ""
+            }
         }
         // Only `openssl ca` takes any dates.
         let script = """

@@ -108,7 +108,8 @@ struct SeatsTests {
     @Test("The hall is the same on every node")
     func conformance() async throws {
         @Sendable func command(_ random: inout SeededRandom) -> Hall.Command {
-            let (seat, guest) = (Int.random(in: 0...9, using: &random), Bool.random(using: &random) ? "ada" : "bob")
+            let seat = Int.random(in: 0...9, using: &random)
+            let guest = Bool.random(using: &random) ? "ada" : "bob"
             let hold = Duration.milliseconds(Int.random(in: 1...30_000, using: &random))
             return Bool.random(using: &random)
                 ? .reserve(seat: seat, guest: guest, hold: hold) : .pay(seat: seat, guest: guest)
@@ -164,7 +165,8 @@ struct SeatsTests {
     private func expect<Value: Decodable & Equatable>(
         _ name: String, _ value: Value, in events: inout AsyncStream<String>.Iterator
     ) async throws {
-        let (event, head) = (await events.next() ?? "", "event: \(name)\ndata: ")
+        let event = await events.next() ?? ""
+        let head = "event: \(name)\ndata: "
         try #require(event.hasPrefix(head) && event.hasSuffix("\n\n"), "\(event)")
         #expect(try JSONDecoder().decode(Value.self, from: Data(event.utf8.dropFirst(head.count))) == value)
     }

@@ -114,9 +114,11 @@ final class LoopNode {
     func take(_ status: RaftStatus) {
         // Clients take 0 for a missing value.
         header.clusterID = max(1, status.cluster.map { $0.high ^ $0.low } ?? 0)
-        (header.memberID, header.raftTerm) = (status.node.rawValue, max(1, status.term.rawValue))
+        header.memberID = status.node.rawValue
+        header.raftTerm = max(1, status.term.rawValue)
         withoutLeaderSince = status.leader == nil ? withoutLeaderSince ?? loop.now : nil
-        (isKnown, isWitness) = (true, status.isWitness)
+        isKnown = true
+        isWitness = status.isWitness
         for finish in exchange(&heldBack, with: []) { finish() }
     }
 

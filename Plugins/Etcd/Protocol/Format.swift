@@ -24,12 +24,14 @@ enum Format {
         do {
             guard self != .grpc else {
                 var options = BinaryDecodingOptions()
-                (options.messageDepthLimit, options.discardUnknownFields) = (Self.depth, true)
+                options.messageDepthLimit = Self.depth
+                options.discardUnknownFields = true
                 return try Request(serializedBytes: bytes, partial: true, options: options)
             }
             guard !bytes.allSatisfy({ $0 <= 32 }) else { return Request() }
             var options = JSONDecodingOptions()
-            (options.messageDepthLimit, options.ignoreUnknownFields) = (Self.depth, true)
+            options.messageDepthLimit = Self.depth
+            options.ignoreUnknownFields = true
             let request = try Request(jsonUTF8Bytes: bytes, options: options)
             if bytes.count > limit, (try request.serializedBytes() as [UInt8]).count > limit {
                 throw EtcdError.tooLarge
@@ -66,7 +68,10 @@ enum Format {
     func encode(failure error: EtcdError) -> ByteBuffer? {
         guard self != .grpc else { return nil }
         return try? encodeJSON(
-            PBFailure.with { ($0.code, $0.message) = (error.code.rawValue, error.message) }, as: "error")
+            PBFailure.with {
+                $0.code = error.code.rawValue
+                $0.message = error.message
+            }, as: "error")
     }
 
     static func json(of reply: some Message) throws -> [UInt8] {
@@ -126,7 +131,8 @@ private struct FieldScanner {
     }
 
     private mutating func number() -> UInt64? {
-        var (value, shift): (UInt64, UInt64) = (0, 0)
+        var value: UInt64 = 0
+        var shift: UInt64 = 0
         while let byte = rest.popFirst() {
             value |= UInt64(byte & 127) << shift
             if byte < 128 { return value }

@@ -39,8 +39,10 @@ extension RangeRequest {
         self.init(
             span, revision: range.revision, limit: Int(range.limit), sortTarget: target,
             isDescending: range.sortOrder == .descend, keysOnly: range.keysOnly, countOnly: range.countOnly)
-        (minModRevision, maxModRevision) = (range.minModRevision, range.maxModRevision)
-        (minCreateRevision, maxCreateRevision) = (range.minCreateRevision, range.maxCreateRevision)
+        minModRevision = range.minModRevision
+        maxModRevision = range.maxModRevision
+        minCreateRevision = range.minCreateRevision
+        maxCreateRevision = range.maxCreateRevision
     }
 }
 
@@ -57,7 +59,9 @@ extension PutRequest {
         try self.init(checking: put.key, value: put.value, lease: put.lease)
         if put.ignoreValue, !value.isEmpty { throw .valueProvided }
         if put.ignoreLease, lease != nil { throw .leaseProvided }
-        (returnsPrevious, keepsValue, keepsLease) = (put.prevKv, put.ignoreValue, put.ignoreLease)
+        returnsPrevious = put.prevKv
+        keepsValue = put.ignoreValue
+        keepsLease = put.ignoreLease
     }
 }
 
@@ -150,15 +154,20 @@ extension PBHeaderReply {
 extension PBItem {
     init(_ item: KeyValueItem) {
         self.init()
-        (key, value, lease) = (Data(item.key), Data(item.value), item.lease?.rawValue ?? 0)
-        (createRevision, modRevision, version) = (item.createRevision, item.modRevision, item.version)
+        key = Data(item.key)
+        value = Data(item.value)
+        lease = item.lease?.rawValue ?? 0
+        createRevision = item.createRevision
+        modRevision = item.modRevision
+        version = item.version
     }
 }
 
 extension PBEvent {
     init(_ event: KeyValueEvent) {
         self.init()
-        (type, kv) = (event.kind == .put ? .put : .delete, PBItem(event.item))
+        type = event.kind == .put ? .put : .delete
+        kv = PBItem(event.item)
         if let previous = event.previous { prevKv = PBItem(previous) }
     }
 }
@@ -167,7 +176,9 @@ extension PBRangeReply {
     init(_ result: RangeResult, _ header: PBHeader) {
         self.init()
         self.header = header.at(result.revision)
-        (kvs, more, count) = (result.items.map(PBItem.init), result.more, Int64(result.count))
+        kvs = result.items.map(PBItem.init)
+        more = result.more
+        count = Int64(result.count)
     }
 }
 
@@ -183,7 +194,8 @@ extension PBDeleteReply {
     init(_ result: DeleteResult, _ header: PBHeader) {
         self.init()
         self.header = header.at(result.revision)
-        (deleted, prevKvs) = (Int64(result.deleted), result.previous.map(PBItem.init))
+        deleted = Int64(result.deleted)
+        prevKvs = result.previous.map(PBItem.init)
     }
 }
 

@@ -21,7 +21,9 @@ final class Candidacy: CallHandler, WatchReceiver {
     private var hasCreatedKey = false
 
     init(_ request: PBCandidate, for call: Call, in server: EtcdServer) {
-        (self.request, self.call, self.server) = (request, call, server)
+        self.request = request
+        self.call = call
+        self.server = server
         group = WatchGroup(of: call, in: server.watches)
     }
 
@@ -88,13 +90,21 @@ final class Candidacy: CallHandler, WatchReceiver {
 
     private func win(_ item: KeyValueItem, at revision: Revision) {
         own = nil
-        let (header, key) = (server.node.header.at(revision), Data(item.key))
+        let header = server.node.header.at(revision)
+        let key = Data(item.key)
         guard call.method == .campaign else {
-            return call.finish(with: PBLockReply.with { ($0.header, $0.key) = (header, key) })
+            return call.finish(
+                with: PBLockReply.with {
+                    $0.header = header
+                    $0.key = key
+                })
         }
         var reply = PBCampaignReply()
-        (reply.header, reply.leader.name, reply.leader.key) = (header, request.name, key)
-        (reply.leader.rev, reply.leader.lease) = (item.createRevision, item.lease?.rawValue ?? 0)
+        reply.header = header
+        reply.leader.name = request.name
+        reply.leader.key = key
+        reply.leader.rev = item.createRevision
+        reply.leader.lease = item.lease?.rawValue ?? 0
         call.finish(with: reply)
     }
 

@@ -31,7 +31,11 @@ extension EtcdServer {
             let header = node.header.at(machine.revision)
             try findFirst(.oldest(in: request.queue), in: machine, for: call) { item in
                 guard let item else { throw EtcdError(.unknown, "election: no leader") }
-                call.finish(with: PBLeaderReply.with { ($0.header, $0.kv) = (header, PBItem(item)) })
+                call.finish(
+                    with: PBLeaderReply.with {
+                        $0.header = header
+                        $0.kv = PBItem(item)
+                    })
             }
         }
     }
@@ -71,7 +75,9 @@ final class ElectionObserver: CallHandler, WatchReceiver {
     private var leader: (key: Data, modRevision: Revision)?
 
     init(_ request: PBCandidate, for call: Call, in server: EtcdServer) {
-        (queue, self.call, self.server) = (request.queue, call, server)
+        queue = request.queue
+        self.call = call
+        self.server = server
         group = WatchGroup(of: call, in: server.watches)
     }
 
@@ -101,7 +107,11 @@ final class ElectionObserver: CallHandler, WatchReceiver {
         guard let item else { return leader = nil }
         if let leader, leader == (item.key, item.modRevision) { return }
         leader = (item.key, item.modRevision)
-        call.send(PBLeaderReply.with { ($0.header, $0.kv) = (server.node.header.at(revision), item) })
+        call.send(
+            PBLeaderReply.with {
+                $0.header = server.node.header.at(revision)
+                $0.kv = item
+            })
     }
 
     func take(_ events: [PBEvent], through: Revision, for: Watcher, from machine: KeyValueMachine) {

@@ -14,7 +14,9 @@ extension EtcdServer {
     func describeLease(_ request: PBLease, for call: Call) {
         batches.read(linearizable: true, for: call) { [self] machine in
             var reply = PBTimeToLiveReply()
-            (reply.header, reply.id, reply.ttl) = (node.header.at(machine.revision), request.id, -1)
+            reply.header = node.header.at(machine.revision)
+            reply.id = request.id
+            reply.ttl = -1
             guard let lease = machine.lease(LeaseID(rawValue: request.id)) else { return call.finish(with: reply) }
             node.run {
                 try await $0.logTime()
@@ -56,7 +58,9 @@ extension EtcdServer {
 extension PBLeaseReply {
     init(_ lease: LeaseID, timeToLive: Duration?, header: PBHeader) {
         self.init()
-        (self.header, id, ttl) = (header, lease.rawValue, timeToLive?.components.seconds ?? 0)
+        self.header = header
+        id = lease.rawValue
+        ttl = timeToLive?.components.seconds ?? 0
     }
 }
 

@@ -29,7 +29,9 @@ extension EtcdServer {
             reply.members = status.membership.members.map { record in
                 let id = record.member.id
                 var member = PBMember()
-                (member.id, member.name, member.isLearner) = (id.rawValue, "\(id)", !status.membership.isVoter(id))
+                member.id = id.rawValue
+                member.name = "\(id)"
+                member.isLearner = !status.membership.isVoter(id)
                 member.peerUrls = record.addresses
                 let published = machine?.gateways.first { $0.node == id }?.addresses ?? []
                 member.clientUrls = record.isWitness ? [] : id == status.node ? options.clientURLs : published
@@ -43,13 +45,18 @@ extension EtcdServer {
         inspect(for: call) { [self] status, machine in
             var reply = PBStatusReply()
             reply.header = node.header.at(machine?.revision ?? 0)
-            (reply.version, reply.storageVersion) = (EtcdGateway.version, EtcdGateway.version)
+            reply.version = EtcdGateway.version
+            reply.storageVersion = EtcdGateway.version
             // Clients divide by the size.
             reply.dbSize = Int64(max(1, machine?.status.bytes ?? 0))
-            (reply.dbSizeInUse, reply.dbSizeQuota) = (reply.dbSize, Int64(machine?.status.limits.sizeBytes ?? 0))
-            (reply.leader, reply.raftTerm) = (status.leader?.id.rawValue ?? 0, status.term.rawValue)
-            (reply.raftIndex, reply.raftAppliedIndex) = (status.commitIndex.rawValue, status.appliedIndex.rawValue)
-            (reply.isLearner, reply.downgradeInfo) = (!status.membership.isVoter(status.node), PBEmpty())
+            reply.dbSizeInUse = reply.dbSize
+            reply.dbSizeQuota = Int64(machine?.status.limits.sizeBytes ?? 0)
+            reply.leader = status.leader?.id.rawValue ?? 0
+            reply.raftTerm = status.term.rawValue
+            reply.raftIndex = status.commitIndex.rawValue
+            reply.raftAppliedIndex = status.appliedIndex.rawValue
+            reply.isLearner = !status.membership.isVoter(status.node)
+            reply.downgradeInfo = PBEmpty()
             if status.leader == nil { reply.errors.append(EtcdError.noLeader.message) }
             if status.lacksSpace(machine) { reply.errors.append("memberID:\(status.node) alarm:NOSPACE") }
             if let reason = status.halt?.reason ?? status.failure {
@@ -71,7 +78,12 @@ extension EtcdServer {
             var reply = PBAlarmReply()
             reply.header = node.header.at(machine?.revision ?? 0)
             if request.action == .get, status.lacksSpace(machine) {
-                reply.alarms = [PBRaisedAlarm.with { ($0.memberID, $0.alarm) = (status.node.rawValue, .nospace) }]
+                reply.alarms = [
+                    PBRaisedAlarm.with {
+                        $0.memberID = status.node.rawValue
+                        $0.alarm = .nospace
+                    }
+                ]
             }
             call.finish(with: reply)
         }
@@ -114,7 +126,8 @@ extension EtcdServer {
                     next = page.next
                 }
                 var reply = PBHashReply()
-                (reply.header, reply.hashRevision) = (header.at(machine.revision), revision)
+                reply.header = header.at(machine.revision)
+                reply.hashRevision = revision
                 reply.hash = digest.finish().prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
                 reply.compactRevision = machine.compactedRevision > 0 ? machine.compactedRevision : -1
                 return reply

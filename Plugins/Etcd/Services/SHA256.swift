@@ -43,19 +43,33 @@ struct SHA256 {
             words[index] = input.loadUnaligned(fromByteOffset: start + 4 * index, as: UInt32.self).bigEndian
         }
         for index in 16..<64 {
-            let (x, y) = (words[index - 15], words[index - 2])
+            let x = words[index - 15]
+            let y = words[index - 2]
             let first: UInt32 = turn(x, 7) ^ turn(x, 18) ^ x >> 3
             let second: UInt32 = turn(y, 17) ^ turn(y, 19) ^ y >> 10
             words[index] = words[index - 16] &+ first &+ words[index - 7] &+ second
         }
-        var (a, b, c, d) = (state[0], state[1], state[2], state[3])
-        var (e, f, g, h) = (state[4], state[5], state[6], state[7])
+        var a = state[0]
+        var b = state[1]
+        var c = state[2]
+        var d = state[3]
+        var e = state[4]
+        var f = state[5]
+        var g = state[6]
+        var h = state[7]
         for (constant, word) in zip(Self.constants, words) {
             let choice: UInt32 = (e & f) ^ (~e & g)
             let majority: UInt32 = (a & b) ^ (a & c) ^ (b & c)
             let first: UInt32 = h &+ (turn(e, 6) ^ turn(e, 11) ^ turn(e, 25)) &+ choice &+ constant &+ word
             let second: UInt32 = (turn(a, 2) ^ turn(a, 13) ^ turn(a, 22)) &+ majority
-            (h, g, f, e, d, c, b, a) = (g, f, e, d &+ first, c, b, a, first &+ second)
+            h = g
+            g = f
+            f = e
+            e = d &+ first
+            d = c
+            c = b
+            b = a
+            a = first &+ second
         }
         state &+= SIMD8(a, b, c, d, e, f, g, h)
     }

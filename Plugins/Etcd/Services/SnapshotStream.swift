@@ -12,7 +12,10 @@ final class SnapshotStream: CallHandler {
     /// The promise that lets the next piece be read, and the time since which it waits for the client.
     private var waiting: (promise: EventLoopPromise<Void>, since: NIODeadline)?
 
-    init(_ call: Call, in server: EtcdServer) { (self.call, self.server) = (call, server) }
+    init(_ call: Call, in server: EtcdServer) {
+        self.call = call
+        self.server = server
+    }
 
     func start() {
         call.handler = self
@@ -23,8 +26,10 @@ final class SnapshotStream: CallHandler {
             let done = server.loop.makeFutureWithTask { [node = server.node.raft] in
                 try await Self.writeBackup(of: node) { bytes, remaining in
                     var part = PBSnapshotPart()
-                    (part.header, part.version) = (header, EtcdGateway.version)
-                    (part.blob, part.remainingBytes) = (Data(bytes), remaining)
+                    part.header = header
+                    part.version = EtcdGateway.version
+                    part.blob = Data(bytes)
+                    part.remainingBytes = remaining
                     try await stream.eventLoop.flatSubmit { [part] in stream.value.send(part) }.get()
                 }
             }
@@ -40,7 +45,8 @@ final class SnapshotStream: CallHandler {
         // A cluster that has lost its quorum needs a backup most.
         let backup = try await node.backup(await node.status().leader == nil ? .stale : .linearizable)
         let padding = [UInt8](repeating: 0, count: Int((512 - backup.fileSize % 512) % 512))
-        var (digest, remaining) = (SHA256(), backup.fileSize + UInt64(padding.count))
+        var digest = SHA256()
+        var remaining = backup.fileSize + UInt64(padding.count)
         func add(_ bytes: [UInt8]) async throws {
             digest.add(bytes)
             remaining -= min(remaining, UInt64(bytes.count))

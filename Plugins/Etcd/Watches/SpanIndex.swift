@@ -11,7 +11,10 @@ struct SpanIndex {
         /// The events of the span in the page that is being distributed.
         var events: [PBEvent] = []
 
-        fileprivate init(_ span: KeySpan) { (self.span, end) = (span, span.end) }
+        fileprivate init(_ span: KeySpan) {
+            self.span = span
+            end = span.end
+        }
     }
 
     private(set) var groups: [KeySpan: Group] = [:]
@@ -40,7 +43,10 @@ struct SpanIndex {
     mutating func remove(_ watcher: Watcher) {
         guard let position = watcher.position.take(), let group = groups[watcher.span] else { return }
         let last = group.watchers.removeLast()
-        if last !== watcher { (group.watchers[position], last.position) = (last, position) }
+        if last !== watcher {
+            group.watchers[position] = last
+            last.position = position
+        }
         guard group.watchers.isEmpty else { return }
         groups[group.span] = nil
         guard !group.span.isSingleKey else { return }

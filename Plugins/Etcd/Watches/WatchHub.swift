@@ -31,7 +31,8 @@ final class WatchHub {
     private var due = CircularBuffer<WatchGroup>()
     private var watchersWithPrevious = 0
     private var following: Task<Void, Never>?
-    private var (isReading, readsAgain) = (false, false)
+    private var isReading = false
+    private var readsAgain = false
 
     init(_ node: LoopNode, _ limits: Limits) {
         self.node = node
@@ -143,7 +144,9 @@ final class WatchHub {
                 in: .all, from: revision + 1, withPrevious: watchersWithPrevious > 0, cutAt: Self.pageBytes),
             !isTooLarge(page.events)
         else { return false }
-        var (touched, found, matches) = ([SpanIndex.Group](), [SpanIndex.Group](), 0)
+        var touched = [SpanIndex.Group]()
+        var found = [SpanIndex.Group]()
+        var matches = 0
         defer { for group in touched { group.events = [] } }
         for event in page.events {
             found.removeAll(keepingCapacity: true)

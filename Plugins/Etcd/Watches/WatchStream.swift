@@ -75,15 +75,16 @@ final class WatchStream: CallHandler, WatchReceiver {
         let span = KeySpan(key: request.key.isEmpty ? [0] : request.key.array, rangeEnd: request.rangeEnd.array)
         let watcher = Watcher(
             span, from: request.startRevision == 0 ? revision + 1 : request.startRevision, in: group)
-        (watcher.omitsPuts, watcher.omitsDeletes) = (
-            request.filters.contains(.noput), request.filters.contains(.nodelete)
-        )
-        (watcher.withPrevious, watcher.wantsProgress) = (request.prevKv, request.progressNotify)
+        watcher.omitsPuts = request.filters.contains(.noput)
+        watcher.omitsDeletes = request.filters.contains(.nodelete)
+        watcher.withPrevious = request.prevKv
+        watcher.wantsProgress = request.progressNotify
         watcher.allowsFragments = request.fragment
         var reply = reply(to: -1, at: revision)
         reply.created = true
         if let reason = admit(watcher, id: request.watchID) {
-            (reply.canceled, reply.cancelReason) = (true, reason)
+            reply.canceled = true
+            reply.cancelReason = reason
             return call.send(reply)
         }
         watcher.id = request.watchID
@@ -110,7 +111,8 @@ final class WatchStream: CallHandler, WatchReceiver {
         guard let watcher = watchers.removeValue(forKey: id) else { return }
         group.remove(watcher)
         var reply = reply(to: id, at: revision)
-        (reply.canceled, reply.compactRevision) = (true, compacted)
+        reply.canceled = true
+        reply.compactRevision = compacted
         call.send(reply)
     }
 
@@ -132,7 +134,9 @@ final class WatchStream: CallHandler, WatchReceiver {
             if size > 0, size + added + 128 > server.options.maximumRequestBytes {
                 reply.fragment = true
                 call.send(reply)
-                (reply.events, reply.fragment, size) = ([], false, 0)
+                reply.events = []
+                reply.fragment = false
+                size = 0
             }
             reply.events.append(event)
             size += added
@@ -180,7 +184,8 @@ final class WatchStream: CallHandler, WatchReceiver {
 
     private func reply(to id: Int64, at revision: Revision) -> PBWatchReply {
         var reply = PBWatchReply()
-        (reply.header, reply.watchID) = (server.node.header.at(revision), id)
+        reply.header = server.node.header.at(revision)
+        reply.watchID = id
         return reply
     }
 }

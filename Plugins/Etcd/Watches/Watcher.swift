@@ -16,7 +16,8 @@ final class Watcher {
 
     var id: Int64 = 0
     var withPrevious = false
-    var (omitsPuts, omitsDeletes) = (false, false)
+    var omitsPuts = false
+    var omitsDeletes = false
     var allowsFragments = false
     var wantsProgress = false
     /// Whether it has had events in this interval of progress replies.
@@ -25,7 +26,10 @@ final class Watcher {
     var lastEventRevision: Revision = 0
 
     init(_ span: KeySpan, from start: Revision, in owner: WatchGroup) {
-        (self.span, self.owner, self.start, next) = (span, owner, start, start)
+        self.span = span
+        self.owner = owner
+        self.start = start
+        next = start
     }
 
     /// The memory that the watcher counts for.
@@ -67,7 +71,10 @@ final class WatchGroup {
     private var behind: ArraySlice<Watcher> = []
     private var behindCount = 0
 
-    init(of call: Call, in hub: WatchHub) { (self.call, self.hub) = (call, hub) }
+    init(of call: Call, in hub: WatchHub) {
+        self.call = call
+        self.hub = hub
+    }
 
     var isEmpty: Bool { watchers.isEmpty }
     var isBehind: Bool { behindCount > 0 }
@@ -114,7 +121,8 @@ final class WatchGroup {
     /// Lets a watcher read the history by itself, from `revision` on.
     func fallBehind(_ watcher: Watcher, at revision: Revision) {
         guard !watcher.isBehind else { return }
-        (watcher.isBehind, watcher.next) = (true, max(watcher.next, revision))
+        watcher.isBehind = true
+        watcher.next = max(watcher.next, revision)
         behind.append(watcher)
         behindCount += 1
         if call.hasRoom { askForState() }

@@ -149,7 +149,8 @@ final class Call {
         }
         guard hasAllInput else { return }
         let request = onlyRequest.take() ?? received.take(received.count)
-        (hasTakenAllInput, incompleteSince) = (true, nil)
+        hasTakenAllInput = true
+        incompleteSince = nil
         // From here on the request counts where it waits.
         try countReceived()
         // A request that is repeated in vain ends before this, with an error that says more.
@@ -230,7 +231,8 @@ final class Call {
     /// Sends a page that is not a message.
     func finish(page: String, status: Int = 200, contentType: String = "application/json") {
         guard !hasEnded else { return }
-        (httpStatus, self.contentType) = (status, contentType)
+        httpStatus = status
+        self.contentType = contentType
         send(encoded: ByteBuffer(string: page))
         finish()
     }
@@ -260,7 +262,8 @@ final class Call {
     private func end() {
         guard !hasEnded else { return }
         hasEnded = true
-        (received, onlyRequest) = (RequestBuffer(), nil)
+        received = RequestBuffer()
+        onlyRequest = nil
         connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
         handler.take()?.callEnded()
     }

@@ -42,7 +42,8 @@ final class Connection {
         self.channel = channel
         self.role = role
         self.server = server
-        (lastProgress, idleSince) = (server.loop.now, server.loop.now)
+        lastProgress = server.loop.now
+        idleSince = server.loop.now
     }
 
     // MARK: The start
@@ -182,14 +183,17 @@ final class Connection {
 
     func closeWhenIdle() {
         guard !closesWhenIdle else { return }
-        (closesWhenIdle, idleSince) = (true, server.loop.now)
+        closesWhenIdle = true
+        idleSince = server.loop.now
         server.flushSoon(self)
     }
 
     func close() { channel.close(promise: nil) }
 
     func closed() {
-        (socket, transport, closesWhenIdle) = (nil, nil, false)
+        socket = nil
+        transport = nil
+        closesWhenIdle = false
         for id in calls.keys { remove(id) }
     }
 }

@@ -51,7 +51,8 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
             var head = RequestHead(verb: request.method.rawValue, path: request.uri)
             for (name, value) in request.headers { head.add(name.lowercased(), value) }
             head.isGRPC = false
-            (version, wantsBody) = (request.version, request.method != .HEAD)
+            version = request.version
+            wantsBody = request.method != .HEAD
             // HTTP/1.0 has no chunks, so only the end of the connection can end a stream.
             if !request.isKeepAlive || version != .http1_1 { isLastCall = true }
             // After such a request NIO's decoder parses no more, and would gather all further bytes.

@@ -32,7 +32,8 @@ final class HTTP2Transport: ChannelInboundHandler, Transport {
             HTTP2Setting(parameter: .maxHeaderListSize, value: 16 << 10),
         ]
         // These checks protect the servers behind a proxy. Here no header is passed on.
-        (connection.headerBlockValidation, connection.contentLengthValidation) = (.disabled, .disabled)
+        connection.headerBlockValidation = .disabled
+        connection.contentLengthValidation = .disabled
         // A client that sends pings or requests, and reads nothing, is closed at this number of unsent frames.
         connection.maximumBufferedControlFrames = 3 * limits.callsOfConnection + 1000
         connection.maximumRecentlyResetStreams = 1024

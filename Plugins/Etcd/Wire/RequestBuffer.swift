@@ -5,7 +5,10 @@ import NIOCore
 struct RequestBuffer {
     private var bytes: ByteBuffer?
     /// The state of the search for the end of a JSON object, so that no byte is searched twice.
-    private var (searched, depth, isInText, isEscaped) = (0, 0, false, false)
+    private var searched = 0
+    private var depth = 0
+    private var isInText = false
+    private var isEscaped = false
 
     var count: Int { bytes?.readableBytes ?? 0 }
 

@@ -50,7 +50,8 @@ struct KeyValueSnapshot: SnapshotView {
     // MARK: Writing
 
     func write(to sink: SnapshotSink) throws {
-        let (retention, restoration) = (machine.retention, machine.restoration)
+        let retention = machine.retention
+        let restoration = machine.restoration
         var flags: Flags = machine.renewsLeases ? .renewsLeases : []
         if restoration.pending != nil { flags.insert(.pendingRestore) }
         if restoration.ended != nil { flags.insert(.endedRestore) }
@@ -87,7 +88,8 @@ struct KeyValueSnapshot: SnapshotView {
     }
 
     private static func write(_ state: StoreState, to sink: SnapshotSink) throws {
-        let (keys, leases) = (state.keys, state.leases)
+        let keys = state.keys
+        let leases = state.leases
         for revision in [keys.revision, keys.compactedRevision] { try sink.write(revision) }
         for position in [keys.history.first, keys.firstCounted, keys.history.end] { try sink.write(Int64(position)) }
         for count in [leases.chosen, Int64(leases.count)] { try sink.write(count) }
@@ -169,7 +171,8 @@ struct KeyValueSnapshot: SnapshotView {
 
     private static func readGateways(from source: SnapshotSource) throws -> [GatewayAddresses] {
         try source.read(Int(try source.read(UInt32.self))).withUnsafeBytes { bytes in
-            var (reader, gateways) = (KeyValueReader(bytes), [GatewayAddresses]())
+            var reader = KeyValueReader(bytes)
+            var gateways = [GatewayAddresses]()
             do {
                 for _ in 0..<(try reader.read(UInt32.self)) { try gateways.publish(try reader.readGateway()) }
                 try reader.finish()
@@ -181,8 +184,11 @@ struct KeyValueSnapshot: SnapshotView {
     }
 
     private static func readState(from source: SnapshotSource) throws -> StoreState {
-        let (revision, compacted): (Revision, Revision) = (try source.read(), try source.read())
-        let (first, counted, end): (Int, Int, Int) = (try source.read(), try source.read(), try source.read())
+        let revision: Revision = try source.read()
+        let compacted: Revision = try source.read()
+        let first: Int = try source.read()
+        let counted: Int = try source.read()
+        let end: Int = try source.read()
         let highest = KeySpace.highestRevision / 2 * 3
         try require((1...highest).contains(revision) && (0...revision).contains(compacted), "impossible revisions")
         try require(first >= 1 && first <= counted && counted <= end && end < 1 << 61, "impossible positions")

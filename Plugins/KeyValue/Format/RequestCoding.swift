@@ -187,7 +187,9 @@ extension KeyValueWriter {
 
     /// Writes the lengths of the three lists, a byte each, and then their elements.
     private mutating func write(_ transaction: KeyValueTransaction, room: Int, total: inout Int) throws(KeyValueError) {
-        let (comparisons, success, failure) = (transaction.comparisons, transaction.success, transaction.failure)
+        let comparisons = transaction.comparisons
+        let success = transaction.success
+        let failure = transaction.failure
         let room = try KeyValueTransaction.check(
             lengths: comparisons.count, success.count, failure.count, room: room, total: &total)
         for count in [comparisons.count, success.count, failure.count] { write(UInt8(count)) }
@@ -216,10 +218,18 @@ extension KeyValueWriter {
         let kind: UInt8
         let number: Int64
         switch comparison.target {
-        case .version(let version): (kind, number) = (0, version)
-        case .createRevision(let revision): (kind, number) = (1, revision)
-        case .modRevision(let revision): (kind, number) = (2, revision)
-        case .lease(let id): (kind, number) = (3, id?.rawValue ?? 0)
+        case .version(let version):
+            kind = 0
+            number = version
+        case .createRevision(let revision):
+            kind = 1
+            number = revision
+        case .modRevision(let revision):
+            kind = 2
+            number = revision
+        case .lease(let id):
+            kind = 3
+            number = id?.rawValue ?? 0
         case .value(let value):
             try KeyValueLimits.check(value: value.count)
             write(4 as UInt8)
@@ -268,7 +278,8 @@ extension KeyValueReader {
     fileprivate mutating func readPut() throws(KeyValueError) -> PutRequest {
         let flags = try readByte(below: 16)
         var put = PutRequest(key: try readKey(), value: try readValue(), returnsPrevious: flags & 1 != 0)
-        (put.keepsValue, put.keepsLease) = (flags & 2 != 0, flags & 4 != 0)
+        put.keepsValue = flags & 2 != 0
+        put.keepsLease = flags & 4 != 0
         if flags & 8 != 0 { put.lease = LeaseID(rawValue: try read()) }
         return put
     }
@@ -280,12 +291,18 @@ extension KeyValueReader {
     fileprivate mutating func readRange() throws(KeyValueError) -> RangeRequest {
         var range = RangeRequest(try readSpan())
         let flags = try readByte(below: 16)
-        (range.isDescending, range.keysOnly, range.countOnly) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0)
+        range.isDescending = flags & 1 != 0
+        range.keysOnly = flags & 2 != 0
+        range.countOnly = flags & 4 != 0
         guard flags & 8 != 0 else { return range }
         range.sortTarget = try readCase()
-        (range.revision, range.limit, range.skip) = (try read(), try readInt(), try readInt())
-        (range.minModRevision, range.maxModRevision) = (try read(), try read())
-        (range.minCreateRevision, range.maxCreateRevision) = (try read(), try read())
+        range.revision = try read()
+        range.limit = try readInt()
+        range.skip = try readInt()
+        range.minModRevision = try read()
+        range.maxModRevision = try read()
+        range.minCreateRevision = try read()
+        range.maxCreateRevision = try read()
         return range
     }
 

@@ -9,7 +9,10 @@ extension KeyValueOutput {
             // Nearly all outputs are this one, so it is made in one step.
             return [UInt8](unsafeUninitializedCapacity: 11) { bytes, count in
                 let raw = UnsafeMutableRawBufferPointer(bytes)
-                (raw[0], raw[1], raw[10], count) = (KeyValueFormat.version, 1, 0, 11)
+                raw[0] = KeyValueFormat.version
+                raw[1] = 1
+                raw[10] = 0
+                count = 11
                 raw.storeBytes(of: result.revision.littleEndian, toByteOffset: 2, as: Int64.self)
             }
         case .put(let result):

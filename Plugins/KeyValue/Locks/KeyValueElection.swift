@@ -99,7 +99,8 @@ public struct KeyValueElection: Sendable {
 
             private mutating func begin() async throws {
                 let result = try await election.oldest()
-                (leader, revision) = (result.items.first, result.revision)
+                leader = result.items.first
+                revision = result.revision
                 events = election.store.watch(prefix: election.prefix, from: revision + 1).makeAsyncIterator()
             }
 
@@ -108,7 +109,8 @@ public struct KeyValueElection: Sendable {
                 switch event.kind {
                 case .put: leader = event.item
                 case .delete:
-                    (leader, revision) = (try await election.oldest(at: event.revision).items.first, event.revision)
+                    leader = try await election.oldest(at: event.revision).items.first
+                    revision = event.revision
                 }
             }
         }

@@ -55,7 +55,8 @@ struct LockDriver<Value: Sendable>: Sendable {
         post(.wake)
         for await input in inputs.stream {
             // The times are read in this order, and before a request is sent, so a pause only shortens what is left.
-            let (instant, now) = (ContinuousClock.now, store.clock.now())
+            let instant = ContinuousClock.now
+            let now = store.clock.now()
             let formerDeadline = holder.deadline
             let actions: [LockHolder.Action]
             switch input {

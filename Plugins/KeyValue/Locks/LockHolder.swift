@@ -176,7 +176,10 @@ public struct LockHolder: Sendable {
     }
 
     private mutating func step(at now: Duration, _ input: (inout Self) -> Void) -> [Action] {
-        if startedAt == nil { (startedAt, nextRound) = (now, now) }
+        if startedAt == nil {
+            startedAt = now
+            nextRound = now
+        }
         // This comes first: a holder that wakes too late has lost the lock, whatever has arrived meanwhile.
         if case .holding = phase, now >= cancelAt {
             let reason = silence?.error.map { ": \($0)" } ?? "; the cluster did not answer, or this process was paused"
@@ -294,9 +297,13 @@ public struct LockHolder: Sendable {
         case (_, .failed(let error)): return handleFailure(error, for: purpose, at: now)
         case (.grant, .output(.granted(let lease, let revision))):
             abandon { $0.purpose == .grant }
-            (renewedAt, checkedAt, nextRound) = (sentAt, sentAt, sentAt + timeToLive / 4)
+            renewedAt = sentAt
+            checkedAt = sentAt
+            nextRound = sentAt + timeToLive / 4
             if prefix == nil {
-                (phase, predecessor, silence) = (.waiting(lease.id, token: revision), .absent, nil)
+                phase = .waiting(lease.id, token: revision)
+                predecessor = .absent
+                silence = nil
             } else {
                 phase = .joining(lease.id)
                 sendJoin(lease.id, at: now)
@@ -310,7 +317,9 @@ public struct LockHolder: Sendable {
             guard case .joining(let lease) = phase else { return }
             let items = result.items
             guard let own = items.first, own.lease == lease else { return startAgain(at: now) }
-            (phase, checkedAt, silence) = (.waiting(lease, token: own.createRevision), sentAt, nil)
+            phase = .waiting(lease, token: own.createRevision)
+            checkedAt = sentAt
+            silence = nil
             seenRevision = own.createRevision
             guard result.succeeded else { return sendCheck(at: now) }
             setPredecessor(items.dropFirst().first)
@@ -398,7 +407,9 @@ public struct LockHolder: Sendable {
         abandon()
         // One attempt is enough, because the lease is no longer renewed.
         if let lease { send(.command(.revoke(lease)), for: .revoke, at: now) }
-        (phase, predecessor, nextRound) = (.granting, .unknown, now)
+        phase = .granting
+        predecessor = .unknown
+        nextRound = now
     }
 
     // MARK: The end
@@ -421,7 +432,8 @@ public struct LockHolder: Sendable {
         abandon()
         let subject = prefix == nil ? "lease \(lease)" : subject
         failure = KeyValueError(prefix == nil ? .leaseLost : .lockLost, "\(subject) was lost: \(reason)")
-        (phase, nextRound) = (.lost(lease), nil)
+        phase = .lost(lease)
+        nextRound = nil
     }
 
     /// Revokes the lease. That deletes the key, and makes a request fail that is still on its way to create it.
@@ -433,12 +445,14 @@ public struct LockHolder: Sendable {
         abandon()
         // The caller waits for this. If it takes longer than a failover, the end of the lease does the same.
         phase = .releasing(lease, until: now + min(timeToLive, .seconds(3)))
-        (nextRound, isRetrying) = (now, false)
+        nextRound = now
+        isRetrying = false
     }
 
     private mutating func end() {
         abandon()
-        (phase, nextRound) = (.ended, nil)
+        phase = .ended
+        nextRound = nil
         actions.append(.end(failure))
     }
 }

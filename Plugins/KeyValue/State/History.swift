@@ -69,7 +69,9 @@ struct History: Sendable {
     /// Returns the position of the first change at or after `revision`, or `end`.
     func position(of revision: Revision) -> Int {
         // Most readers are near the end, so the search begins there, with steps that double.
-        var (low, high, step) = (first, end, 1)
+        var low = first
+        var high = end
+        var step = 1
         while low < high {
             let probe = max(high - step, low + (high - low) / 2)
             if self[probe].revision < revision { low = probe + 1 } else { high = probe }
@@ -82,7 +84,8 @@ struct History: Sendable {
     ///
     /// Links are checked before they are followed, because they may come from a snapshot.
     func version(before present: KeyVersion, at revision: Revision) -> KeyVersion? {
-        var (version, bound) = (present, end)
+        var version = present
+        var bound = end
         while version.header.modRevision > revision {
             guard version.header.position >= first, version.header.position < bound else { return nil }
             bound = version.header.position
@@ -167,9 +170,14 @@ struct History: Sendable {
         groups[groups.count - 1].append(tail.rows.spareBytes > size / 8 ? Page(copying: tail) : tail)
         if isKnownUniquelyReferenced(&dropped), let page = dropped {
             page.rows.removeAll()
-            if (size...size + size / 8).contains(page.rows.spareBytes) { return (tail, dropped) = (page, nil) }
+            if (size...size + size / 8).contains(page.rows.spareBytes) {
+                tail = page
+                dropped = nil
+                return
+            }
         }
-        (tail, dropped) = (Page(capacity: size + size / 16), nil)
+        tail = Page(capacity: size + size / 16)
+        dropped = nil
     }
 
     /// Frees the large value that a change has replaced, if there is one.

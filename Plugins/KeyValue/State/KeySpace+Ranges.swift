@@ -5,7 +5,8 @@ extension KeySpace {
     func range(_ request: RangeRequest, cutAt bytes: Int) -> (result: RangeResult, size: Int) {
         let revision = request.revision > 0 ? request.revision : .max
         var result = RangeResult(revision: pendingRevision)
-        var (size, skip) = (0, request.skip)
+        var size = 0
+        var skip = request.skip
 
         func add(_ version: KeyVersion) -> Bool {
             guard skip <= 0 else {
@@ -42,7 +43,8 @@ extension KeySpace {
     /// Returns views of the first `count` items in the order of the request, so that only those of one page are copied.
     private func sorted(_ request: RangeRequest, at revision: Revision, count: Int) -> [KeyVersion] {
         typealias Entry = (number: Int64, place: Int, version: KeyVersion)
-        let (target, isDescending) = (request.sortTarget, request.isDescending)
+        let target = request.sortTarget
+        let isDescending = request.isDescending
         func precedes(_ left: Entry, _ right: Entry) -> Bool {
             if left.number != right.number { return (left.number < right.number) != isDescending }
             if target == .value {
@@ -80,7 +82,8 @@ extension KeySpace {
 
     /// Returns whether a comparison holds for each present key in its span.
     func holds(_ comparison: KeyValueComparison) -> Bool {
-        var (holds, isEmpty) = (true, true)
+        var holds = true
+        var isEmpty = true
         scan(comparison.span) { version in
             isEmpty = false
             holds = comparison.holds(for: version)

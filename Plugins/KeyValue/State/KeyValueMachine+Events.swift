@@ -32,7 +32,8 @@ extension KeyValueMachine {
         var page = EventPage(next: max(start, revision + 1))
         var begin = (position: history.position(of: start), size: 0)
         let first = min(begin.position + skipped, history.end)
-        var (size, searches) = (0, 0)
+        var size = 0
+        var searches = 0
         var last: Revision?
         for position in first..<history.end {
             let change = history[position]
@@ -45,7 +46,8 @@ extension KeyValueMachine {
             } else if size - begin.size >= Self.largestRevision.bytes
                 || position - max(first, begin.position) >= Self.largestRevision.changes
             {
-                (page.next, page.skipped) = (change.revision, position - begin.position)
+                page.next = change.revision
+                page.skipped = position - begin.position
                 break
             }
             last = change.revision
@@ -84,7 +86,8 @@ extension KeyValueMachine {
     public func events(
         in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int
     ) throws(KeyValueError) -> (events: [KeyValueEvent], next: Revision) {
-        var (found, page) = ([KeyValueEvent](), EventPage(next: start))
+        var found = [KeyValueEvent]()
+        var page = EventPage(next: start)
         repeat {
             page = try events(
                 in: span, from: page.next, skipping: page.skipped, withPrevious: withPrevious,

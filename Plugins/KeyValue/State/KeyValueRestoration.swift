@@ -51,8 +51,10 @@ struct KeyValueRestoration: Sendable {
         for item in items {
             try PutRequest(key: item.key, value: item.value).checkForm()
             var header = KeyVersion.Header()
-            (header.createRevision, header.modRevision) = (item.createRevision, item.modRevision)
-            (header.version, header.lease) = (item.version, item.lease?.rawValue ?? 0)
+            header.createRevision = item.createRevision
+            header.modRevision = item.modRevision
+            header.version = item.version
+            header.lease = item.lease?.rawValue ?? 0
             guard item.createRevision > 0, item.version > 0, item.modRevision <= KeySpace.highestRevision,
                 item.key.withUnsafeBytes({ gathered.state.load(header, key: $0, value: item.value) })
             else { throw .malformed("has an item that is repeated, has impossible revisions, or lacks its lease") }
@@ -74,7 +76,8 @@ struct KeyValueRestoration: Sendable {
         guard gathered.next == chunks, gathered.state.keys.tree.count == keys else {
             return (.restoring(next: gathered.next), nil)
         }
-        (pending, ended) = (nil, Ended(id: id, before: UInt64(before), after: keys))
+        pending = nil
+        ended = Ended(id: id, before: UInt64(before), after: keys)
         return (.restored(before: UInt64(before), after: keys), gathered.state)
     }
 

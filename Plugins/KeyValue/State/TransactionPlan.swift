@@ -52,10 +52,12 @@ struct TransactionPlan {
                 returnsItems = true
             case .put(let put):
                 try state.check(put, sizeLimit: sizeLimit)
-                (changesKeys, returnsItems) = (true, returnsItems || put.returnsPrevious)
+                changesKeys = true
+                returnsItems = returnsItems || put.returnsPrevious
             case .delete(let delete):
                 try state.check(delete, adding: &deletions)
-                (changesKeys, returnsItems) = (true, returnsItems || delete.returnsPrevious)
+                changesKeys = true
+                returnsItems = returnsItems || delete.returnsPrevious
             case .transaction(let inner): try decide(inner, on: state, sizeLimit: sizeLimit)
             }
         }

@@ -29,7 +29,8 @@ public struct KeyValuePages: AsyncSequence, Sendable {
             }
             let first = first ?? (page.revision, page.count)
             (page.revision, page.count) = first
-            (self.first, self.request) = (first, request.next(after: page))
+            self.first = first
+            self.request = request.next(after: page)
             return page
         }
     }

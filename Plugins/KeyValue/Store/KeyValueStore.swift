@@ -114,7 +114,8 @@ public struct KeyValueStore: Sendable {
     /// - Returns: The number of all deleted keys, and the last revision.
     @discardableResult
     public func deleteInParts(_ span: KeySpan) async throws -> DeleteResult {
-        var (rest, deleted) = (span, 0)
+        var rest = span
+        var deleted = 0
         while true {
             let request = RangeRequest(rest, limit: KeyValueLimits.deletedKeys / 5, keysOnly: true)
             let keys = try await reading(.linearizable).page(request)

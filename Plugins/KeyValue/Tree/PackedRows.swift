@@ -55,7 +55,8 @@ struct PackedRows: ~Copyable {
     /// Returns the index of the first row from `first` on whose key is not below `key`, and whether it is equal. The
     /// rows must be sorted.
     func search(_ key: UnsafeRawBufferPointer, from first: Int = 0) -> (index: Int, isFound: Bool) {
-        var (low, high) = (first, count)
+        var low = first
+        var high = count
         while low < high {
             let middle = (low &+ high) &>> 1
             let order = Row(start: base + Int(offsets[middle]), largeSlot: nil).key.compare(to: key)
@@ -115,7 +116,8 @@ struct PackedRows: ~Copyable {
     /// Removes all rows, and keeps the room for them.
     mutating func removeAll() {
         largeValues?.deinitialize(count: Self.maximumCount).deallocate()
-        (largeValues, count) = (nil, 0)
+        largeValues = nil
+        count = 0
     }
 
     mutating func append(_ range: Range<Int>, of other: borrowing PackedRows) {
@@ -124,7 +126,8 @@ struct PackedRows: ~Copyable {
         reserve(byteCount + added.count)
         base.store(added, at: byteCount)
         let shift = offsets[count] &- other.offsets[range.lowerBound]
-        let (target, source) = (offsets + count + 1, other.offsets + range.lowerBound + 1)
+        let target = offsets + count + 1
+        let source = other.offsets + range.lowerBound + 1
         for index in 0..<range.count { target[index] = source[index] &+ shift }
         if let values = other.largeValues {
             (largeSlots() + count).update(from: values + range.lowerBound, count: range.count)
@@ -151,7 +154,8 @@ struct PackedRows: ~Copyable {
         guard growth != 0 else { return }
         reserve(byteCount + growth)
         if end < byteCount { (base + end + growth).copyMemory(from: base + end, byteCount: byteCount - end) }
-        let (later, shift) = (offsets + index + 1, UInt32(truncatingIfNeeded: growth))
+        let later = offsets + index + 1
+        let shift = UInt32(truncatingIfNeeded: growth)
         for step in 0..<count - index { later[step] &+= shift }
     }
 

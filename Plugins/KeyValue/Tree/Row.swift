@@ -64,7 +64,8 @@ extension UnsafeRawBufferPointer {
         // Most keys differ in their first words, and a call of `memcmp` costs more than comparing those.
         var offset = 0
         while offset < 32, offset &+ 8 <= common {
-            let (a, b): (UInt64, UInt64) = (left.number(at: offset), right.number(at: offset))
+            let a: UInt64 = left.number(at: offset)
+            let b: UInt64 = right.number(at: offset)
             if a != b { return a.byteSwapped < b.byteSwapped ? -1 : 1 }
             offset &+= 8
         }

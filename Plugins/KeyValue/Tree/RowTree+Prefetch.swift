@@ -48,7 +48,8 @@ extension RowTree {
     private static func search(_ searches: UnsafeMutableBufferPointer<Search>) {
         for index in searches.indices {
             searches[index].node._withUnsafeGuaranteedRef { node in
-                (searches[index].low, searches[index].high) = (0, node.rows.count)
+                searches[index].low = 0
+                searches[index].high = node.rows.count
                 node.rows.prefetchTable()
                 node.children.withUnsafeBytes { $0.prefetch() }
             }

@@ -27,13 +27,16 @@ final class TreeNode: @unchecked Sendable {
 
     init(copying node: TreeNode) {
         rows = PackedRows(0..<node.rows.count, of: node.rows)
-        (children, count, changedAt) = (node.children, node.count, node.changedAt)
+        children = node.children
+        count = node.count
+        changedAt = node.changedAt
     }
 
     /// Creates a root with two children.
     init(above lower: TreeNode, _ upper: TreeNode) {
         rows = PackedRows()
-        (count, changedAt) = (lower.count + upper.count, max(lower.changedAt, upper.changedAt))
+        count = lower.count + upper.count
+        changedAt = max(lower.changedAt, upper.changedAt)
         insert(lower, at: 0)
         insert(upper, at: 1)
     }

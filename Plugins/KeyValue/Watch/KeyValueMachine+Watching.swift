@@ -61,7 +61,8 @@ extension KeyValueMachine {
             in: watch.span, from: start, skipping: watch.skipped, withPrevious: watch.withPrevious,
             maxBytes: Self.updateBytes)
         let endsSplitRevision = watch.skipped > 0 && page.next > start
-        (watch.start, watch.skipped) = (page.next, page.skipped)
+        watch.start = page.next
+        watch.skipped = page.skipped
         let events = watch.omitting.isEmpty ? page.events : page.events.filter { !watch.omitting.contains($0.kind) }
         if !events.isEmpty { return .events(events, through: page.next - 1) }
         let isReported = watch.reportsProgress ? page.next == revision + 1 : endsSplitRevision

@@ -124,7 +124,9 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
 
     public func rollback() {
         database.rollback()
-        (entry, migratedVersion, failure) = (nil, nil, nil)
+        entry = nil
+        migratedVersion = nil
+        failure = nil
         // An install on a full disk may not have been able to read it.
         if nextTimer == nil { loadTimer() }
     }
@@ -224,14 +226,16 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
 
     public func open() throws -> [StateRecord] {
         let records = try database.open()
-        (entry, migratedVersion) = (nil, nil)
+        entry = nil
+        migratedVersion = nil
         loadTimer()
         foreignKeys.suspect()
         return records
     }
 
     public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
-        (entry, migratedVersion) = (nil, nil)
+        entry = nil
+        migratedVersion = nil
         try database.install(source, records: records)
         loadTimer()
         foreignKeys.suspect()

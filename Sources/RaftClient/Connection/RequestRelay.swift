@@ -91,7 +91,10 @@ package final class RequestRelay {
         let known = links.last { $0.key == key && $0.link.connection?.isOpen != false }?.link
         let link = known ?? Link()
         let done: ClientConnection.Completion = { [self] result in
-            if case .success = result { (link.silentChecks, link.lastAnswer) = (0, eventLoop.now) }
+            if case .success = result {
+                link.silentChecks = 0
+                link.lastAnswer = eventLoop.now
+            }
             if case .change = lane { end(link, "the change has ended") }
             completion(answer(to: request, result, of: leader))
         }

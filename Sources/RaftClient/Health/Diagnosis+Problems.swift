@@ -254,7 +254,8 @@ extension Diagnosis.Problem {
     }
 
     static func notMember(_ status: RaftStatus) -> Self {
-        let (id, wasRemoved) = (status.node, status.role == .removed)
+        let id = status.node
+        let wasRemoved = status.role == .removed
         return Self(
             kind: .notMember, severity: .critical, node: id,
             message: "node \(id) \(wasRemoved ? "was removed from" : "is not yet a member of") cluster "

@@ -123,7 +123,8 @@ package struct Diagnosis: Sendable {
 
     /// Returns whether a member has a later configuration than the authority, whose records may then be outdated.
     private func knowsLaterMembers(_ report: MemberReport) -> Bool {
-        let (theirs, ours) = (report.status.membershipID, authority.status.membershipID)
+        let theirs = report.status.membershipID
+        let ours = authority.status.membershipID
         return view.leader == nil && (theirs.term, theirs.index) > (ours.term, ours.index)
     }
 

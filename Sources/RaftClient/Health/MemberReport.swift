@@ -95,7 +95,8 @@ package struct MemberReport: Hashable, Sendable {
                 index: LogIndex(try reader.readBounded()), bytes: try reader.read(),
                 acknowledgedBytes: try reader.read())
         }
-        let (used, free): (UInt64, UInt64) = (try reader.read(), try reader.read())
+        let used: UInt64 = try reader.read()
+        let free: UInt64 = try reader.read()
         usedBytes = used == .max ? nil : used
         freeBytes = free == .max ? nil : free
         reads = try reader.read()

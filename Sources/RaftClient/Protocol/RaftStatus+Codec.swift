@@ -101,7 +101,8 @@ extension RaftStatus {
         halt?.isTemporary = flags & 16 != 0
         guard flags & 8 != 0 else { return }
         library = try reader.readString()
-        let (used, next) = (try reader.readString(), try reader.readString())
+        let used = try reader.readString()
+        let next = try reader.readString()
         libraryInUse = used.isEmpty ? nil : used
         nextLibrary = next.isEmpty ? nil : next
     }

@@ -72,7 +72,8 @@ extension MachineApplier {
             }
             throw FailedCommand(reason: failed.reason, proposal: nil, cause: failed.cause)
         }
-        (state.failures, state.postponed) = (0, nil)
+        state.failures = 0
+        state.postponed = nil
         // Before the answers, so that the next command of a caller finds the result.
         if let next = state.nextMeasurement, now >= next { measureDisk(mayRelease: !state.isShort) }
         if end == .digest { beginDigest(at: state.replicated.last) }
@@ -205,7 +206,8 @@ extension MachineApplier {
         if state.postponed != index {
             halt(before: index, "its state cannot be written: \(cause)", isTemporary: true)
         }
-        (state.condition, state.postponed) = (.halted, index)
+        state.condition = .halted
+        state.postponed = index
         report(.applyLater(delay, "\(cause)"))
     }
 

@@ -348,8 +348,11 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     }
 
     private func install(_ restoration: Restoration) {
-        (state.isRestoring, state.isUnconfirmed) = (false, false)
-        (state.restoreRequest, state.postponed, state.failures) = (nil, nil, 0)
+        state.isRestoring = false
+        state.isUnconfirmed = false
+        state.restoreRequest = nil
+        state.postponed = nil
+        state.failures = 0
         (restoration as? MachineRestoration<Machine>)?.exchange(with: &machine)
         streams.stateReplaced()
         state.replicated = store?.committed ?? FrameworkState(at: restoration.snapshot, restoration.sessions)
@@ -519,7 +522,8 @@ final class MachineApplier<Machine: StateMachine, Output>: Applier where Machine
     func halt(
         before index: LogIndex, _ reason: String, isTemporary: Bool = false, cause: RaftStatus.Halt.Cause = .other
     ) {
-        (state.condition, state.postponed) = (.halted, nil)
+        state.condition = .halted
+        state.postponed = nil
         if !isTemporary { state.restoreRequest = nil }
         let halt = RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary, cause: cause)
         report(.input(.machineHalted(halt)))

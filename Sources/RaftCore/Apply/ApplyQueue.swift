@@ -45,7 +45,8 @@ final class ApplyQueue {
         _ machine: Machine, _ engine: RaftEngine, on host: NodeHost, crashes: CrashCounter, store: StateStore?,
         tracer: RaftTracer
     ) {
-        let (environment, mailbox) = (host.environment, host.mailbox)
+        let environment = host.environment
+        let mailbox = host.mailbox
         self.mailbox = mailbox
         gate = ReadGate(environment: environment)
         streams = StreamHub(for: Machine.self, isStored: store != nil, on: host)

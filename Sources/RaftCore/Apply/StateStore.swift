@@ -14,7 +14,9 @@ package struct FrameworkState: Sendable {
     package init() {}
 
     init(at snapshot: Snapshot, _ sessions: SessionTable) {
-        (last, cluster, self.sessions) = (snapshot.last, snapshot.cluster, sessions)
+        last = snapshot.last
+        cluster = snapshot.cluster
+        self.sessions = sessions
         version = snapshot.configuration.membership.machineVersion
     }
 }

@@ -98,7 +98,9 @@ struct Forwarder {
         interval =
             isStuck
             ? min(2 * interval, 8 * options.electionTimeout.upperBound) : options.electionTimeout.lowerBound
-        (leader, term, lowest) = (newLeader, newTerm, calls.lowest)
+        leader = newLeader
+        term = newTerm
+        lowest = calls.lowest
         nextCheck = now + interval
     }
 

@@ -88,7 +88,8 @@ package final class RefusalHistory: Sendable {
     /// - Parameter own: The status of this node.
     package func compare(_ own: RaftStatus, with theirs: RefusedEntries, of peer: NodeID) {
         let found: RefusalDifference? = state.withLock { state in
-            let (after, through) = (max(state.after, theirs.after), min(own.appliedIndex, theirs.through))
+            let after = max(state.after, theirs.after)
+            let through = min(own.appliedIndex, theirs.through)
             guard state.difference == nil,
                 let index = Set(state.indexes).symmetricDifference(theirs.indexes)
                     .filter({ $0 > after && $0 <= through }).min()

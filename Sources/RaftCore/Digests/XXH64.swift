@@ -59,8 +59,10 @@ struct XXH64 {
         func word(_ offset: Int) -> UInt64 { bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self).littleEndian }
         var (a, b, c, d) = lanes
         for offset in stride(from: range.lowerBound, to: range.upperBound, by: 32) {
-            (a, b) = (Self.round(a, word(offset)), Self.round(b, word(offset + 8)))
-            (c, d) = (Self.round(c, word(offset + 16)), Self.round(d, word(offset + 24)))
+            a = Self.round(a, word(offset))
+            b = Self.round(b, word(offset + 8))
+            c = Self.round(c, word(offset + 16))
+            d = Self.round(d, word(offset + 24))
         }
         lanes = (a, b, c, d)
     }

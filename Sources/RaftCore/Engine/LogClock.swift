@@ -50,7 +50,11 @@ package struct LogClock: Sendable {
 
     /// Records the time in a heartbeat of the leader of `term`.
     mutating func hear(_ time: UInt64, in term: Term, at now: Instant) {
-        if term != self.term || time > self.time { (self.time, self.term, since) = (time, term, now) }
+        if term != self.term || time > self.time {
+            self.time = time
+            self.term = term
+            since = now
+        }
     }
 
     mutating func catchUp(withApplied time: UInt64) { applied = time }

@@ -301,7 +301,9 @@ package struct RaftEngine: Hashable, Sendable {
     ) -> WriteID {
         hard.commitHint = max(hard.commitHint, commitIndex)
         forgetOldPromises()
-        var (truncateAfter, entries, hardStateChanged) = (truncateAfter, entries, hardStateChanged)
+        var truncateAfter = truncateAfter
+        var entries = entries
+        var hardStateChanged = hardStateChanged
         if room.isFull, repairs.isEmpty, !replacesLog, truncateAfter != nil || !entries.isEmpty {
             takeRefusedAlong(
                 truncateAfter: &truncateAfter, entries: &entries, hardStateChanged: &hardStateChanged)

@@ -165,7 +165,8 @@ public final class SnapshotSource {
 
     private func refill() throws {
         // Releases the old piece before the new one is fetched.
-        (buffer, position) = ([], 0)
+        buffer = []
+        position = 0
         buffer = try fetch(Int(min(remaining, 256 << 10)))
         guard !buffer.isEmpty else {
             throw StorageError(.damaged, "the snapshot ends early: \(remaining) bytes are missing")

@@ -70,7 +70,10 @@ struct SlownessWatch {
         measureStateMachine(engine, latencies.applications.sinceLastMark, at: now)
         measurePeers(engine, at: now)
         times.append((.host, timerDelay))
-        defer { (times, timerDelay) = ([], 0) }
+        defer {
+            times = []
+            timerDelay = 0
+        }
         for (part, time) in times where time > Self.limit(of: part, engine.options) {
             if !suspects.contains(where: { $0.part == part }) { suspects.append(Suspect(part: part)) }
         }
@@ -115,7 +118,8 @@ struct SlownessWatch {
         defer { suspects[position] = suspect }
         let time = times.first { $0.part == suspect.part }?.time
         if let time, time > Self.limit(of: suspect.part, options) {
-            (suspect.time, suspect.soundChecks) = (time, 0)
+            suspect.time = time
+            suspect.soundChecks = 0
             suspect.slowChecks += 1
             guard suspect.isSlow, now >= suspect.nextWarning else { return nil }
             suspect.nextWarning = now + 600 * Self.second

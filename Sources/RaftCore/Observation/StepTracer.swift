@@ -13,8 +13,11 @@ struct StepTracer {
         let applied: LogIndex
 
         init(_ engine: RaftEngine) {
-            (term, last, flushed) = (engine.term, engine.log.last.index, engine.log.flushed)
-            (commit, applied) = (engine.commitIndex, engine.appliedIndex)
+            term = engine.term
+            last = engine.log.last.index
+            flushed = engine.log.flushed
+            commit = engine.commitIndex
+            applied = engine.appliedIndex
         }
     }
 
@@ -39,7 +42,8 @@ struct StepTracer {
         guard RaftTracer.isCompiledIn(.trace), let before = marks else { return }
         marks = Marks(engine)
         if case .received(let envelope) = input {
-            let (term, marks) = (envelope.message.term ?? .zero, envelope.message.marks)
+            let term = envelope.message.term ?? .zero
+            let marks = envelope.message.marks
             tracer.trace(
                 .messageReceived, "\(envelope.message.name) of node \(envelope.from.id) in term \(term)",
                 fields: [
@@ -78,7 +82,8 @@ struct StepTracer {
 
     func sent(_ message: Message, to peer: Member) {
         guard RaftTracer.isCompiledIn(.trace), tracer.isEnabled(.trace) else { return }
-        let (term, marks) = (message.term ?? .zero, message.marks)
+        let term = message.term ?? .zero
+        let marks = message.marks
         tracer.trace(
             .messageSent, "\(message.name) to node \(peer.id) in term \(term)",
             fields: [

@@ -44,7 +44,8 @@ struct Subscribers {
         let hasReader = list.contains { if case .status = $0.subscriber { true } else { false } }
         let status = hasReader ? makeStatus() : nil
         let changed = (status: status != lastStatus, leadership: leadership != lastLeadership)
-        (lastStatus, lastLeadership) = (status, leadership)
+        lastStatus = status
+        lastLeadership = leadership
         for (_, subscriber, isNew) in list {
             switch subscriber {
             case .status(let continuation): if let status, isNew || changed.status { continuation.yield(status) }

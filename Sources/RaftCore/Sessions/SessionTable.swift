@@ -253,7 +253,8 @@ extension SessionTable {
         }
         if members.hasChanged { records.append(membersRecord) }
         if hasLibraryChanged { records.append(libraryRecord) }
-        (changed, members.hasChanged) = ([], false)
+        changed = []
+        members.hasChanged = false
         hasLibraryChanged = false
         return records
     }

@@ -116,7 +116,10 @@ final class SnapshotCarrier: Job {
         let bytes = try body.reader.read(at: offset, count: count)
         guard !bytes.isEmpty else { throw snapshot.damaged }
         // A transfer that starts again verifies the snapshot again.
-        if offset == 0 { (body.size, body.checksum) = (0, 0) }
+        if offset == 0 {
+            body.size = 0
+            body.checksum = 0
+        }
         let end = offset + UInt64(bytes.count)
         while body.size < end {
             let piece =

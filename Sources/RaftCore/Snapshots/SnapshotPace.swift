@@ -51,7 +51,8 @@ final class SnapshotPace: Sendable {
 
     /// Blocks the calling job of `queue` until it may handle `count` more bytes.
     func wait(before count: Int, _ progress: inout Progress, on queue: any SerialQueue) {
-        let (done, piece) = (progress.bytes, UInt64(Self.pieceBytes))
+        let done = progress.bytes
+        let piece = UInt64(Self.pieceBytes)
         progress.bytes += UInt64(count)
         let owed = Int(progress.bytes / piece - done / piece)
         guard owed > 0 else { return }
@@ -59,7 +60,8 @@ final class SnapshotPace: Sendable {
         while true {
             let load = load
             if load.appendedBytes != progress.seen {
-                (progress.seen, progress.pausesUntilQuiet) = (load.appendedBytes, Self.quietPauses)
+                progress.seen = load.appendedBytes
+                progress.pausesUntilQuiet = Self.quietPauses
             }
             guard progress.pausesUntilQuiet > 0, load.urgency != .urgent else { return }
             // A worker that falls behind the log first leaves out its pauses, and then also ignores the turns.

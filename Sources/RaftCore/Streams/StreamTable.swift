@@ -39,14 +39,21 @@ struct StreamTable<Reader>: ~Copyable {
 
     /// Ends the wait of the streams that a change of these keys concerns. Nil stands for all keys.
     mutating func wake(concernedBy keys: [[UInt8]]?, as wakeUp: StreamWakeUp) {
-        for id in index.take(concernedBy: keys) { update(id) { ($0.wait, $0.wakeUp) = (.nothing, wakeUp) } }
+        for id in index.take(concernedBy: keys) {
+            update(id) {
+                $0.wait = .nothing
+                $0.wakeUp = wakeUp
+            }
+        }
     }
 
     /// Returns the stream that has been due for longest. Call `finish` or `remove` for it before the next command.
     mutating func takeDue() -> (id: StreamID, reader: Reader, wakeUp: StreamWakeUp)? {
         while let id = due.popFirst() {
             guard var entry = entries[id], let wakeUp = entry.wakeUp else { continue }
-            (entry.wakeUp, entry.isWanted, entry.isQueued) = (nil, false, false)
+            entry.wakeUp = nil
+            entry.isWanted = false
+            entry.isQueued = false
             entries[id] = entry
             return (id, entry.reader, wakeUp)
         }
@@ -60,7 +67,10 @@ struct StreamTable<Reader>: ~Copyable {
             index.remove(id, waitingFor: former)
             index.insert(id, waitingFor: wait)
         }
-        update(id) { ($0.wait, $0.wakeUp) = (wait, wait == .nothing ? .unknown : nil) }
+        update(id) {
+            $0.wait = wait
+            $0.wakeUp = wait == .nothing ? .unknown : nil
+        }
     }
 
     /// Undoes `takeDue` for a stream that was not asked, except that its reader must want a part again.

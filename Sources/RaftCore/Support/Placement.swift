@@ -33,7 +33,8 @@ extension Array {
         if count < 2 { return }
         withUnsafeMutableBufferPointer { buffer in
             guard let base = buffer.baseAddress else { return }
-            var (low, high) = (base, base + (buffer.count - 1))
+            var low = base
+            var high = base + (buffer.count - 1)
             while low < high {
                 let element = low.move()
                 low.moveInitialize(from: high, count: 1)

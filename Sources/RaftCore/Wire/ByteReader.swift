@@ -9,7 +9,10 @@ package struct ByteReader {
     @inlinable package var offset: Int { position }
     @usableFromInline var position: Int
 
-    @inlinable package init(_ buffer: UnsafeRawBufferPointer) { (self.buffer, position) = (buffer, 0) }
+    @inlinable package init(_ buffer: UnsafeRawBufferPointer) {
+        self.buffer = buffer
+        position = 0
+    }
 
     @inlinable package var remaining: Int { buffer.count - offset }
 
@@ -47,7 +50,9 @@ package struct ByteReader {
 
     /// Reads a trace context that `ByteWriter.write(_:)` wrote. Ignores flags that this release does not know.
     package mutating func readTrace() throws(WireError) -> TraceContext {
-        let (high, low, span): (UInt64, UInt64, UInt64) = (try read(), try read(), try read())
+        let high: UInt64 = try read()
+        let low: UInt64 = try read()
+        let span: UInt64 = try read()
         let flags: UInt8 = try read()
         let trace = TraceContext(traceHigh: high, traceLow: low, span: span, isSampled: flags & 1 == 1)
         guard let trace else { throw .outOfBounds(offset - 25) }

@@ -66,7 +66,10 @@ package struct RawByteWriter {
     @inlinable package var count: Int { position }
     @usableFromInline var position: Int
 
-    @inlinable package init(_ memory: UnsafeMutableRawBufferPointer) { (self.memory, position) = (memory, 0) }
+    @inlinable package init(_ memory: UnsafeMutableRawBufferPointer) {
+        self.memory = memory
+        position = 0
+    }
 
     /// Writes an integer. Traps if the memory is full: the caller must have calculated the size.
     @inlinable package mutating func write<Value: FixedWidthInteger>(_ value: Value) {

@@ -75,7 +75,8 @@ struct ClusterHistory {
         open = problems + hidden
 
         // Only numbers that this node has reached count, so that a wrong one does not hide all later events (rule N6).
-        let (status, own) = (diagnosis.authority.status, view.own.status)
+        let status = diagnosis.authority.status
+        let own = view.own.status
         if let leader = diagnosis.leader, status.term > ledTerm, status.term <= own.term {
             ledTerm = status.term
             add("election", "node \(leader) leads in term \(status.term)", of: leader)

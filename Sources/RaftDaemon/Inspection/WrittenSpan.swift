@@ -29,7 +29,8 @@ package struct WrittenSpan: Hashable, Sendable {
         }
         let decoder = JSONDecoder()
         var spans: [WrittenSpan] = []
-        var (readable, unreadable) = (0, 0)
+        var readable = 0
+        var unreadable = 0
         for line in data.split(separator: UInt8(ascii: "\n")) {
             if let traces = try? decoder.decode(OTLPTraces.self, from: Data(line)) {
                 spans += traces.spans

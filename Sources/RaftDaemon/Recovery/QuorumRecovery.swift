@@ -215,7 +215,8 @@ package final class QuorumRecovery {
         if let cluster = group.hardState?.cluster, cluster != report.cluster {
             throw DaemonError(.usage, "\(directory) belongs to cluster \(cluster), not to \(report.cluster)")
         }
-        let (theirs, ours) = (group.last, report.last)
+        let theirs = group.last
+        let ours = report.last
         // Compares logs as elections do (§5.4.1), and also by the known commit index.
         let isNewer =
             theirs.term > ours.term || (theirs.term == ours.term && theirs.index > ours.index)

@@ -38,7 +38,8 @@ enum Suggestion {
                     row[j] = min(row[j], beforeLast[j - 2] + 1)
                 }
             }
-            (beforeLast, last) = (last, row)
+            beforeLast = last
+            last = row
         }
         return last[right.count]
     }

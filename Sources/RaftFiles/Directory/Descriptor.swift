@@ -125,7 +125,8 @@ package struct Descriptor: ~Copyable {
     /// every write, also within allocated space (rule D4). Other file systems refuse the request, which is ignored.
     package func disableCopyOnWrite() {
         // FS_IOC_GETFLAGS, FS_IOC_SETFLAGS and FS_NOCOW_FL. Swift does not import the names.
-        let (getFlags, setFlags): (UInt, UInt) = (0x8008_6601, 0x4008_6602)
+        let getFlags: UInt = 0x8008_6601
+        let setFlags: UInt = 0x4008_6602
         var flags = 0
         guard ioctl(number, getFlags, &flags) == 0 else { return }
         flags |= 0x80_0000

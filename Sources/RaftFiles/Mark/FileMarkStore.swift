@@ -44,7 +44,8 @@ package final class FileMarkStore: MarkStore {
             path = String(cString: resolved)
             free(resolved)
         }
-        let (beside, within) = (path + ".mark", path + "/raft.mark")
+        let beside = path + ".mark"
+        let within = path + "/raft.mark"
         // An existing mark stays in use, even if the mounts have changed.
         if access(within, F_OK) == 0 { return within }
         if access(beside, F_OK) == 0 { return beside }
@@ -128,7 +129,8 @@ extension OpenFile {
 
     /// Returns whether `path` still refers to this file.
     fileprivate func isAt(_ path: String) -> Bool {
-        var (own, named) = (stat(), stat())
+        var own = stat()
+        var named = stat()
         return fstat(descriptor.number, &own) == 0 && stat(path, &named) == 0 && own.st_dev == named.st_dev
             && own.st_ino == named.st_ino
     }

@@ -40,13 +40,15 @@ final class GradualRemoval: Sendable {
     /// Returns the size of a file; nil if it is small, if the disk may need its space soon (rule D14), or if it can
     /// still be read: by another name, or by another descriptor of any process.
     private static func sizeToFree(of file: Int32) -> UInt64? {
-        var (status, disk) = (stat(), statvfs())
+        var status = stat()
+        var disk = statvfs()
         guard fstat(file, &status) == 0, status.st_nlink == 0, status.st_size > smallSize, fstatvfs(file, &disk) == 0,
             Double(disk.f_bavail) * Double(disk.f_frsize) >= 8 * Double(status.st_size)
         else { return nil }
         // F_SETSIG and F_SETLEASE; Swift does not import the names. Only the sole user of a file gets a write lease.
         // An `open` during the lease sends a signal: SIGURG is ignored by default, and SIGIO would end the process.
-        let (setSignal, setLease): (Int32, Int32) = (10, 1024)
+        let setSignal: Int32 = 10
+        let setLease: Int32 = 1024
         guard fcntl(file, setSignal, SIGURG) == 0, fcntl(file, setLease, F_WRLCK) == 0 else { return nil }
         return fcntl(file, setLease, F_UNLCK) == 0 ? UInt64(status.st_size) : nil
     }

@@ -15,7 +15,10 @@ package struct RefusalLimit {
     /// - Returns: The number of earlier refusals that were not traced; nil if this one must not be traced either.
     package mutating func next() -> Int? {
         let now = MonotonicClock.nanoseconds()
-        if now - since >= 1_000_000_000 { (since, traced) = (now, 0) }
+        if now - since >= 1_000_000_000 {
+            since = now
+            traced = 0
+        }
         guard traced < Self.perSecond else {
             untold += 1
             return nil

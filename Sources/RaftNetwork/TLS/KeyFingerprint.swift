@@ -61,14 +61,20 @@ package struct KeyFingerprint: Hashable, Sendable, CustomStringConvertible {
                 words.append(bytes[start..<start + 4].reduce(0) { $0 << 8 | UInt32($1) })
             }
             for round in 16..<64 {
-                let (early, late) = (words[round - 15], words[round - 2])
+                let early = words[round - 15]
+                let late = words[round - 2]
                 let sigma0: UInt32 = rotated(early, 7) ^ rotated(early, 18) ^ (early >> 3)
                 let sigma1: UInt32 = rotated(late, 17) ^ rotated(late, 19) ^ (late >> 10)
                 words.append(words[round - 16] &+ sigma0 &+ words[round - 7] &+ sigma1)
             }
             var state = hash
             for round in 0..<64 {
-                let (a, b, c, e, f, g) = (state[0], state[1], state[2], state[4], state[5], state[6])
+                let a = state[0]
+                let b = state[1]
+                let c = state[2]
+                let e = state[4]
+                let f = state[5]
+                let g = state[6]
                 let sum0: UInt32 = rotated(a, 2) ^ rotated(a, 13) ^ rotated(a, 22)
                 let sum1: UInt32 = rotated(e, 6) ^ rotated(e, 11) ^ rotated(e, 25)
                 let choice: UInt32 = (e & f) ^ (~e & g)

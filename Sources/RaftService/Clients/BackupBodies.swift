@@ -55,7 +55,8 @@ final class BackupBodies<Machine: StateMachine>: Job {
     }
 
     private func add(_ copy: StateCopy) throws(RaftError) -> Snapshot {
-        let (id, now) = (copy.snapshot.id, raft.now)
+        let id = copy.snapshot.id
+        let now = raft.now
         // A small body stays in memory as a whole, so its clients can share it.
         if id.size <= CopyReader.keptBytes, knownReader(of: id, at: 0) != nil { return copy.snapshot }
         try makeRoom(now)

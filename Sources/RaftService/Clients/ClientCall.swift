@@ -47,13 +47,16 @@ final class ClientCall: @unchecked Sendable {
             case .nextStreamPart: 0
             default: 1 + bytes >> 12
             }
-        let (name, hub) = (request.name, connection.hub)
+        let name = request.name
+        let hub = connection.hub
         self.name = name
         number = ClientTally.number(of: request.kind)
         if hub.tracer.hasSpans, let span = hub.tracer.startSpan(.serve, in: request.trace, [.message(name)]) {
-            (self.span, trace) = (span, span.context)
+            self.span = span
+            trace = span.context
         } else {
-            (span, trace) = (nil, nil)
+            span = nil
+            trace = nil
         }
     }
 

@@ -62,14 +62,19 @@ package struct JSONTranslator: Sendable {
         let context: DecodingError.Context
         let reason: String
         switch error {
-        case .keyNotFound(let key, let found): (context, reason) = (found, "“\(key.stringValue)” is missing")
+        case .keyNotFound(let key, let found):
+            context = found
+            reason = "“\(key.stringValue)” is missing"
         case .typeMismatch(let type, let found) where found.debugDescription.hasPrefix("Invalid number of keys"):
             // This error comes from an enum. It does not contain the names of the cases.
-            (context, reason) = (found, "expected one case of \(type); \(enumAdvice)")
+            context = found
+            reason = "expected one case of \(type); \(enumAdvice)"
         case .typeMismatch(let type, let found) where type == [String: Any].self:
-            (context, reason) = (found, "expected an object; \(enumAdvice)")
+            context = found
+            reason = "expected an object; \(enumAdvice)"
         case .typeMismatch(_, let found), .valueNotFound(_, let found), .dataCorrupted(let found):
-            (context, reason) = (found, found.debugDescription)
+            context = found
+            reason = found.debugDescription
         @unknown default: return "\(error)"
         }
         let place = context.codingPath.map(\.stringValue).joined(separator: ".")

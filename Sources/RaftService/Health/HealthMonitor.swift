@@ -139,7 +139,9 @@ package final class HealthMonitor: Sendable {
     /// Ends the monitor and its surveys. Further calls have no effect.
     func stop() {
         let callers = shared.withLock { shared in
-            (shared.isStopping, shared.isStopped, shared.observer) = (true, true, nil)
+            shared.isStopping = true
+            shared.isStopped = true
+            shared.observer = nil
             return exchange(&shared.callers, with: []) + exchange(&shared.inbox.callers, with: [])
         }
         alarms.stop()
@@ -273,7 +275,8 @@ package final class HealthMonitor: Sendable {
     }
 
     private func report(_ vitals: NodeVitals, state: MemberState) -> MemberReport {
-        let (metrics, reads) = (vitals.metrics, vitals.metrics.reads)
+        let metrics = vitals.metrics
+        let reads = vitals.metrics.reads
         var report = MemberReport(metrics.status, state: state)
         report.hasCommittedInTerm = vitals.hasCommittedInTerm
         report.isDiskStalled = vitals.isDiskStalled

@@ -37,7 +37,11 @@ struct Readiness {
     mutating func record(_ sample: Sample, at now: Duration) {
         let status = sample.status
         // After a long time without a leader, the node does not know what it has missed.
-        if let led, now - led.last > Self.toleratedLag { (self.led, isCaughtUp, goal) = (nil, false, nil) }
+        if let led, now - led.last > Self.toleratedLag {
+            self.led = nil
+            isCaughtUp = false
+            goal = nil
+        }
         if status.leader != nil {
             let first = led?.first ?? now
             led = (first, now)
@@ -54,7 +58,11 @@ struct Readiness {
 
     private mutating func follow(_ sample: Sample, at now: Duration) {
         let applied = sample.status.appliedIndex
-        guard applied < sample.committed else { return (isCaughtUp, goal) = (true, nil) }
+        guard applied < sample.committed else {
+            isCaughtUp = true
+            goal = nil
+            return
+        }
         if let goal {
             guard applied >= goal.index else {
                 if now - goal.since > Self.toleratedLag { isCaughtUp = false }
@@ -80,7 +88,8 @@ struct Readiness {
         // Nothing may be committed then, so that the node does not look behind.
         if sample.isDiskStalled { return (.diskStalled, "the disk of \(node) hangs") }
         if let snapshot = sample.snapshot, snapshot.index > status.appliedIndex, status.leader != nil {
-            let (received, size) = (snapshot.acknowledgedBytes, snapshot.bytes)
+            let received = snapshot.acknowledgedBytes
+            let size = snapshot.bytes
             return (.snapshot, "\(node) receives a snapshot: \(received) of \(size) bytes")
         }
         guard status.membership.slot(of: status.member) != nil else {

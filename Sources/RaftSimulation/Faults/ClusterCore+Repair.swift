@@ -89,7 +89,8 @@ extension ClusterCore {
         if let laggard { isolate(laggard) }
         let strandsNext = random.chance(500)
         let withRoom = random.chance(300) ? random.pick(others) : nil
-        let (first, second) = (random.next(in: 1_000_000...400_000_000), random.next(in: 200_000_000...1_500_000_000))
+        let first = random.next(in: 1_000_000...400_000_000)
+        let second = random.next(in: 200_000_000...1_500_000_000)
         let rotsFirst = random.chance(400)
         world.after(first) { [unowned self] in
             guard !isCalm else { return }

@@ -33,7 +33,8 @@ struct SimulatedDatabase {
 
     /// Keeps a random prefix of the commits that were not synced. Returns whether one was lost.
     mutating func cutPower(using random: inout SeededRandom) -> Bool {
-        let (kept, count) = (random.chance(300) ? 0 : random.index(below: commits.count), commits.count)
+        let kept = random.chance(300) ? 0 : random.index(below: commits.count)
+        let count = commits.count
         commits = [commits[kept]]
         return kept < count - 1
     }

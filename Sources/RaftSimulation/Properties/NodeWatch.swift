@@ -120,7 +120,8 @@ final class NodeWatch: EngineProbe, MachineWatcher {
     /// Called when a state on disk has undone its transaction.
     func rolledBack(to index: LogIndex) {
         guard !process.isDead else { return }
-        (process.node.applied, current) = (index, nil)
+        process.node.applied = index
+        current = nil
         process.cluster.world.coverage.add(.batchUndone)
     }
 

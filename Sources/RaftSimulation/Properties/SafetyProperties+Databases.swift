@@ -30,7 +30,8 @@ extension SafetyProperties {
 
     /// Checks that a start has raised the commit index to the state, if its log has that entry (rule C14).
     func openedDatabase(on node: SimulatedNode) {
-        let (position, image) = (node.disk.database.committed.position, node.disk.image)
+        let position = node.disk.database.committed.position
+        let image = node.disk.image
         if image.base.index > .zero, image.needsState(beyond: position) { world.coverage.add(.stateBehindLog) }
         guard hasEntry(at: position, node) else { return world.coverage.add(.stateAheadOfLog) }
         guard image.firstDamage == nil, !node.disk.database.isForeign, let hint = image.hardState?.commitHint,

@@ -138,7 +138,8 @@ extension SafetyProperties {
 
     /// Checks that a log is cut only behind committed entries (rule S1).
     private func checkBase(_ engine: RaftEngine, on node: SimulatedNode) {
-        let (before, base) = (node.seen.base, engine.log.base)
+        let before = node.seen.base
+        let base = engine.log.base
         guard base != before else { return }
         node.seen.base = base
         world.coverage.add(.logPurged)

@@ -25,7 +25,8 @@ struct TimeOracle {
 
     /// Returns what is wrong with the time that a state machine gets for an entry; nil if it is right.
     mutating func fault(in entry: EntryPosition, _ terms: TermRuns) -> String? {
-        let (index, time) = (entry.index, entry.time.nanoseconds)
+        let index = entry.index
+        let time = entry.time.nanoseconds
         if let known = applied.updateValue(time, forKey: index) {
             return known == time ? nil : "entry \(index) has the time \(time) ns, but \(known) ns on another node"
         }

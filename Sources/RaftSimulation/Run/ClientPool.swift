@@ -73,7 +73,10 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         for client in clients.indices { next(client) }
     }
 
-    func stop() { (isRunning, world.isEnding) = (false, true) }
+    func stop() {
+        isRunning = false
+        world.isEnding = true
+    }
 
     private func next(_ client: Int) {
         guard isRunning else { return }
@@ -117,10 +120,12 @@ final class ClientPool<Work: Workload>: @unchecked Sendable {
         _ raft: SimulatedCluster<Work.Machine>.Node
     ) {
         let (kind, isAnywhere) = ReadMix.next(onlyByLease: isLeaseReader(client), using: &clients[client].random)
-        var (process, raft) = (process, raft)
+        var process = process
+        var raft = raft
         let other = core.nodes[clients[client].random.index(below: core.nodes.count)]
         if isAnywhere, let otherProcess = other.process, let otherRaft = cluster.raft(other) {
-            (process, raft) = (otherProcess, otherRaft)
+            process = otherProcess
+            raft = otherRaft
         }
         let number = begin(operation, of: client, at: process)
         calls[number].reading = kind

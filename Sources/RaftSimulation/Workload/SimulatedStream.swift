@@ -46,7 +46,10 @@ public final class SimulatedStream<Machine: StateMachine> {
     public func requestProgress() { connection?.source.requestProgress() }
 
     /// Ends the stream. Its callback is not called again.
-    public func close() { (receive, connection) = (nil, nil) }
+    public func close() {
+        receive = nil
+        connection = nil
+    }
 
     private var core: ClusterCore { actor.world.core }
 
@@ -96,7 +99,8 @@ public final class SimulatedStream<Machine: StateMachine> {
             let restored = connection.process.node.restored
             if connection.restored == nil, hasBegun { actor.world.count("streams resumed") }
             if connection.restored ?? restored != restored { actor.world.count("streams across snapshots") }
-            (connection.restored, hasBegun) = (restored, true)
+            connection.restored = restored
+            hasBegun = true
             if let next = part.next { cursor = try Machine.query(in: next) }
             if let answer = part.answer { receive?(.success(try answer.withUnsafeBytes(Machine.decodeAnswer))) }
             if part.next == nil { end(.success(nil)) } else { askForPart(on: connection) }

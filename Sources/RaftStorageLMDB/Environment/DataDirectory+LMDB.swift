@@ -21,7 +21,8 @@ extension DataDirectory {
     /// environment is missing. A new one would remove those files, and they may be the last copy of the data.
     func lossOfEnvironment() throws(StorageError) -> String? {
         guard try exists(path) else { return nil }
-        let (hasWriteAheadLog, snapshot) = (try exists(writeAheadLog), try newestSnapshotFile())
+        let hasWriteAheadLog = try exists(writeAheadLog)
+        let snapshot = try newestSnapshotFile()
         guard hasWriteAheadLog || snapshot != nil else { return nil }
         return "\(environment) is missing, but other data of the node is there: put it back if it still exists"
     }

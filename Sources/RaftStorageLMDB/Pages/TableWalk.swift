@@ -57,7 +57,8 @@ struct TableWalk {
     /// Compares keys in LMDB's order: by bytes, or by number in the table of free pages.
     private func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
         if kind == .free, left.count == 8, right.count == 8 {
-            let (first, second) = (left.number(0, UInt64.self), right.number(0, UInt64.self))
+            let first = left.number(0, UInt64.self)
+            let second = right.number(0, UInt64.self)
             return first == second ? 0 : first < second ? -1 : 1
         }
         for position in 0..<min(left.count, right.count) where left[position] != right[position] {

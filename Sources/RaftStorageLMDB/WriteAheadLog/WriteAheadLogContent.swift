@@ -58,7 +58,8 @@ struct WriteAheadLogContent {
         // The blocks at which no whole record begins.
         var others: [UnsafeRawBufferPointer] = []
         // The number of the whole record that is last in the file, and the offset of the block after it.
-        var (lastInFile, end) = (last, WriteAheadLog.blockSize)
+        var lastInFile = last
+        var end = WriteAheadLog.blockSize
         for start in stride(from: WriteAheadLog.blockSize, to: bytes.count, by: WriteAheadLog.blockSize) {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[start...])
             guard let whole = WriteAheadLog.record(rest, of: environment) else {
@@ -96,7 +97,8 @@ struct WriteAheadLogContent {
     /// the remains of old records.
     private func resemblesNextRecord(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard bytes.count >= WriteAheadLog.frameSize else { return false }
-        let (owner, number) = (bytes.number(0, UInt64.self), bytes.number(8, UInt64.self))
+        let owner = bytes.number(0, UInt64.self)
+        let number = bytes.number(8, UInt64.self)
         if number == last + 1 { return (owner ^ environment).nonzeroBitCount <= 8 }
         guard owner == environment else { return false }
         var mended = Array(bytes.prefix(WriteAheadLog.frameSize + Int(bytes.number(16, UInt32.self))))

@@ -18,7 +18,8 @@ func findShortestHistory<Step>(_ steps: [Step], attempts: Int = 200, _ body: ([S
         do {
             try body(fewer)
         } catch let failure as ConformanceFailure {
-            (shortest, steps) = (failure, fewer)
+            shortest = failure
+            steps = fewer
             return true
         } catch {}
         return false

@@ -78,7 +78,8 @@ struct FlightSlot {
         @inline(__always)
         func copyBothEnds<Piece: BitwiseCopyable>(_ piece: Piece.Type) {
             let last = count - MemoryLayout<Piece>.size
-            let (first, second) = (source.loadUnaligned(as: piece), (source + last).loadUnaligned(as: piece))
+            let first = source.loadUnaligned(as: piece)
+            let second = (source + last).loadUnaligned(as: piece)
             target.storeBytes(of: first, as: piece)
             (target + last).storeBytes(of: second, as: piece)
         }

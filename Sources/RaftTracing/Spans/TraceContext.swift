@@ -15,7 +15,10 @@ package struct TraceContext: Hashable, Sendable {
     package static let unsampled = TraceContext()
 
     private init() {
-        (traceHigh, traceLow, span, isSampled) = (0, 1, 1, false)
+        traceHigh = 0
+        traceLow = 1
+        span = 1
+        isSampled = false
     }
 
     /// Creates a context. Returns nil if the id of the trace or of the span is zero, which the standard does not allow.

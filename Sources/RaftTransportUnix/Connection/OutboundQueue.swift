@@ -32,7 +32,10 @@ struct OutboundQueue {
             guard let envelope = envelopes.popFirst() else { return nil }
             bytes -= FrameEncoder.estimatedSize(of: envelope)
             // The memory of a burst is not kept.
-            if isEmpty, longest > 4096 { (envelopes, longest) = ([], 0) }
+            if isEmpty, longest > 4096 {
+                envelopes = []
+                longest = 0
+            }
             return envelope
         }
     }

@@ -210,7 +210,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         case (.open, .envelope): try receivedEnvelope(body)
         case (.open, .checkpoint): outbound.owedReceipt = try Self.number(in: body)
         case (.open, .receipt):
-            let (number, now) = (try Self.number(in: body), peers.eventLoop.now)
+            let number = try Self.number(in: body)
+            let now = peers.eventLoop.now
             outbound.window?.confirm(number, at: now)
         case (.open, .reconnect) where isOutgoing: peers.renew(self)
         // Formation messages, the only ones without a common cluster, are small (rule M9).

@@ -200,7 +200,8 @@ private struct RunningRestore {
                 try await send(batch[...], as: chunk)
                 sent += UInt64(bytes)
                 progress.show("sending the \(name)", sent, of: total)
-                (batch, bytes) = ([], 0)
+                batch = []
+                bytes = 0
             }
             batch.append(entry)
             bytes += size(entry)

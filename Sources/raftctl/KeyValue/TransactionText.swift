@@ -124,7 +124,8 @@ struct TransactionText {
         while !words.isEmpty {
             switch try next(expected).text {
             case "put":
-                let (key, value) = (try key(), try next("a value").bytes)
+                let key = try key()
+                let value = try next("a value").bytes
                 operations.append(.put(key: key, value: value, lease: skip("lease") ? try lease() : nil))
             case "get": operations.append(.get(key: try key()))
             case "delete": operations.append(.delete(key: try key()))

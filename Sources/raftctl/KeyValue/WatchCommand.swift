@@ -60,7 +60,8 @@ struct WatchCommand: AsyncParsableCommand {
                 for try await update in store.watch(request).updates {
                     if case .created = update { cluster = try await identity(of: client, expecting: cluster) }
                     if isCutOff { StandardOutput.writeError("raftctl: the keys can be read again\n") }
-                    (hasBegun, isCutOff) = (true, false)
+                    hasBegun = true
+                    isCutOff = false
                     try show(update.events)
                     switch update {
                     case .created: break

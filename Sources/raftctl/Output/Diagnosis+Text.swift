@@ -50,7 +50,8 @@ extension Diagnosis {
             "NODE", "LAST", "SNAPSHOT", "PURGED", "PENDING", "INBOX", "READS", "WRITES", "MACHINE", "WRITE", "COMMIT",
             "APPLY", "READ", "ROUNDTRIP")
         for status in view.reports.map(\.status) {
-            let (queues, latencies) = (status.queues, status.latencies)
+            let queues = status.queues
+            let latencies = status.latencies
             var cells = ["\(status.node)"]
             cells += [status.lastIndex, status.snapshotIndex, status.purgedIndex].map { "\($0)" }
             cells += [status.pendingProposals, queues.inbox, queues.reads, queues.writes, queues.machine].map {

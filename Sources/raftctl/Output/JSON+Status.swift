@@ -31,7 +31,8 @@ extension JSON {
 
     /// Returns the status of one node.
     static func status(_ status: RaftStatus) -> JSON {
-        let (queues, latencies) = (status.queues, status.latencies)
+        let queues = status.queues
+        let latencies = status.latencies
         return [
             "cluster": status.clusterName,
             "clusterId": status.cluster.map { "\($0)" },

@@ -49,7 +49,8 @@ final class ProgressLine {
     /// Shows how much of an activity is done. The total may grow meanwhile.
     func show(_ name: String, _ done: UInt64, of total: UInt64, in unit: Unit = .bytes) {
         guard let draw else { return }
-        let (time, done) = (now(), min(done, total))
+        let time = now()
+        let done = min(done, total)
         let left = total - done
         // An activity that has gone back was started again, and its earlier speed does not count.
         let earlier = activity.flatMap { $0.name == name && $0.done <= done ? $0 : nil }
@@ -71,7 +72,8 @@ final class ProgressLine {
     /// Erases the line. Call this before any other output.
     func clear() {
         if drawn != nil { draw?("") }
-        (activity, drawn) = (nil, nil)
+        activity = nil
+        drawn = nil
     }
 
     private static func text(bytes: UInt64) -> String {

@@ -38,7 +38,8 @@ enum StandardOutput {
         let foreground = tcgetpgrp(STDERR_FILENO)
         guard foreground < 0 || foreground == getpgrp() else { return }
         // Wrapping is off meanwhile, because a carriage return would not reach the start of a wrapped line.
-        let (start, end) = ("\r\u{1B}[K\u{1B}[?7l", "\u{1B}[?7h")
+        let start = "\r\u{1B}[K\u{1B}[?7l"
+        let end = "\u{1B}[?7h"
         _ = write(Array(start.utf8) + TerminalText.escapingControls(Array(text.utf8)) + end.utf8, to: STDERR_FILENO)
     }
 

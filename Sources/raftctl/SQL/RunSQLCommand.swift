@@ -163,7 +163,8 @@ extension RunSQLCommand {
     }
 
     private static func summary(of results: [SQLResult]) -> String {
-        let (changes, last) = (results.reduce(0) { $0 + $1.changes }, results.last?.lastRowID ?? 0)
+        let changes = results.reduce(0) { $0 + $1.changes }
+        let last = results.last?.lastRowID ?? 0
         return "\(changes) \(changes == 1 ? "row" : "rows") changed\(last == 0 ? "" : ", last row id \(last)")\n"
     }
 
@@ -174,7 +175,8 @@ extension RunSQLCommand {
         guard access(path, F_OK) != 0 else {
             throw Failure(.refused, "\(path) exists: remove it, or choose another name")
         }
-        let (backup, partial) = ("\(path).\(getpid()).backup", "\(path).\(getpid()).partial")
+        let backup = "\(path).\(getpid()).backup"
+        let partial = "\(path).\(getpid()).partial"
         defer { for file in [backup, partial] { unlink(file) } }
         let client = try global.client(standardTimeout: .seconds(60), machine: SQLiteMachine.name)
         let index: LogIndex

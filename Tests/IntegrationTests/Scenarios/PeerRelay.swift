@@ -49,7 +49,8 @@ final class PeerRelay: @unchecked Sendable {
     func heal() async throws {
         try await loop.submit { [self] in
             for channel in torn.values { channel.close(promise: nil) }
-            (torn, cutLinks) = ([:], [])
+            torn = [:]
+            cutLinks = []
         }.get()
     }
 
@@ -106,7 +107,8 @@ private final class Copier: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let (bytes, source) = (unwrapInboundIn(data), context.channel)
+        let bytes = unwrapInboundIn(data)
+        let source = context.channel
         if loses(bytes.readableBytes) { return source.read() }
         target.writeAndFlush(bytes).whenComplete { _ in source.read() }
     }

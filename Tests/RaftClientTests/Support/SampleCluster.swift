@@ -21,8 +21,11 @@ struct SampleCluster: Sendable {
             let role: RaftRole = member.id == 1 ? .leader : .follower
             var status = RaftStatus(member: member, clusterName: "demo", role: role, term: 3)
             status.leader = LeaderHint(id: 1)
-            (status.membership, status.isMembershipCommitted) = (membership, true)
-            (status.commitIndex, status.appliedIndex, status.lastIndex) = (100, 100, 100)
+            status.membership = membership
+            status.isMembershipCommitted = true
+            status.commitIndex = 100
+            status.appliedIndex = 100
+            status.lastIndex = 100
             reports[member.id] = MemberReport(status, state: .ready)
         }
     }

@@ -162,7 +162,8 @@ struct DriverMarkTests {
     @Test("A later run in an incoming greeting is not remembered, because any node can send it (M10, N6)")
     func greeting() throws {
         let bench = try DriverBench(TestEngine.three)
-        let (member, processRun) = (TestEngine.member(2), ProcessRun(startCounter: 3, nonce: 1, term: 4))
+        let member = TestEngine.member(2)
+        let processRun = ProcessRun(startCounter: 3, nonce: 1, term: 4)
         bench.driver.host.reached(member, processRun: processRun)
         #expect(
             bench.driver.host.objection(to: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))

@@ -82,7 +82,8 @@ struct SnapshotPaceTests {
         "The log grows by half the snapshot without a turn, and by a quarter with one (S12)",
         arguments: [(false, 2), (true, 4)] as [(Bool, UInt64)])
     func minimumPace(hasTurn: Bool, divisor: UInt64) {
-        let (size, step) = (UInt64(1000 * Self.piece), UInt64(1 << 20))
+        let size = UInt64(1000 * Self.piece)
+        let step = UInt64(1 << 20)
         let worker = Worker(SnapshotPace.Load(hasTurn: hasTurn)) { $1.appendedBytes += step }
         _ = worker.pauses(pieces: 1000)
         let bound = size / divisor + SnapshotPace.graceBytes

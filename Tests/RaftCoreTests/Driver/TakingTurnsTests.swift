@@ -21,7 +21,8 @@ struct TakingTurnsTests {
         let thread = ManualQueue()
         let pool = ReaderPool(threads: 1, limit: 10) { thread }
         let order = DriverBench.Outcomes<String>()
-        let (busy, other) = (Client(), Client())
+        let busy = Client()
+        let other = Client()
         for _ in 0..<3 { _ = pool.run(for: ObjectIdentifier(busy)) { order.append(.success("busy")) } }
         _ = pool.run(for: ObjectIdentifier(other)) { order.append(.success("other")) }
         thread.run()

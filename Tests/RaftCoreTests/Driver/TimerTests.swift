@@ -60,7 +60,8 @@ struct TimerTests {
         bench.lead()
         bench.propose(3)
         bench.settle()
-        let (set, last) = (try #require(bench.proposals.values.first), bench.engine.log.last.index)
+        let set = try #require(bench.proposals.values.first)
+        let last = bench.engine.log.last.index
         Self.pass(bench, milliseconds: 10_000)
         #expect(alarm.rings.all == [.nanoseconds(set) + .seconds(3)])
         #expect(bench.engine.log.last.index == last.next)
@@ -96,7 +97,8 @@ struct TimerTests {
 
     /// K4: a timer whose commands do not change its deadline is slowed down, and reported once.
     static func slowsDown(_ options: RaftOptions) throws -> Bool {
-        let (alarm, sink) = (Alarm(isStuck: true), MemorySink())
+        let alarm = Alarm(isStuck: true)
+        let sink = MemorySink()
         let bench = try DriverBench(options: options, tracer: RaftTracer(sink: sink, level: .warning), machine: alarm)
         bench.lead()
         bench.propose(1)

@@ -261,7 +261,8 @@ struct FollowingTests {
         leader.lead()
         let heartbeat = leader.heartbeat(2)
         for sender: UInt64 in [3, 9] {
-            let (first, again) = (follower.receive(heartbeat, from: sender), follower.receive(heartbeat, from: sender))
+            let first = follower.receive(heartbeat, from: sender)
+            let again = follower.receive(heartbeat, from: sender)
             #expect(first.fences.isEmpty && first.events.count == 1 && again.events.isEmpty)
             let claimed = leader.receive(heartbeat, from: sender)
             #expect(claimed.fences.isEmpty && claimed.events.count == 1)

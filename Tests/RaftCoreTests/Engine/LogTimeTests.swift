@@ -83,7 +83,8 @@ struct LogTimeTests {
         leader.propose([[1]])
         leader.settle(isCommitted ? [2] : [])
         #expect(Self.count(&leader, heartbeats: 200) <= 450)
-        let (now, deadline) = (leader.now, leader.engine.logTime(at: leader.now) + 1)
+        let now = leader.now
+        let deadline = leader.engine.logTime(at: leader.now) + 1
         #expect(TimerSchedule().next(deadline, &leader.engine, at: now) == .distantFuture, "no alarm may spin")
         Self.applyAll(&leader)
         #expect(Self.count(&leader, heartbeats: 200) >= 9950)

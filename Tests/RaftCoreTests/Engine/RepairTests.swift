@@ -113,7 +113,8 @@ struct RepairTests {
         // The next request repairs the rest, and has a new entry.
         let second = follower.receive(follower.append(2, after: Self.id(4, 2), [2, 2, 2], sequence: 2))
         // New entries are a separate write, because even a full disk has room for the repairs (rule D4).
-        let (repairs, rest) = (try #require(second.writes.first), try #require(second.writes.last))
+        let repairs = try #require(second.writes.first)
+        let rest = try #require(second.writes.last)
         #expect(second.writes.count == 2 && repairs.truncateAfter == nil && rest.truncateAfter == nil)
         #expect(repairs.repairs.lastIndex == 6 && repairs.entries.isEmpty)
         #expect(rest.entries.firstIndex == 7 && rest.repairs.isEmpty)

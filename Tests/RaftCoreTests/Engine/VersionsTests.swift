@@ -140,7 +140,8 @@ struct VersionsTests {
 
     @Test("A node with another state machine is neither added nor a founder (C10)")
     func otherStateMachine() throws {
-        let (counter, store) = (Versions(machine: 1, name: "Counter"), Versions(machine: 1, name: "Store"))
+        let counter = Versions(machine: 1, name: "Counter")
+        let store = Versions(machine: 1, name: "Store")
         var membership = TestEngine.three
         membership.versions = counter
         var leader = try TestEngine.leader(1, membership, versions: counter)

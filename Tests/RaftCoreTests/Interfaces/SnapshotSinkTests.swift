@@ -8,7 +8,9 @@ struct SnapshotSinkTests {
     @Test("Small pieces are combined, and all bytes arrive in order", arguments: [1, 2, 3, 16, 1000])
     func pieces(_ pieceSize: Int) throws {
         var random = RandomNumbers(seed: UInt64(pieceSize))
-        var (wanted, got, large) = ([] as [UInt8], [] as [UInt8], 0)
+        var wanted = [] as [UInt8]
+        var got = [] as [UInt8]
+        var large = 0
         let sink = SnapshotSink(pieceSize: pieceSize) { piece in
             #expect(!piece.isEmpty)
             if piece.count > pieceSize { large += 1 }
@@ -43,7 +45,8 @@ struct SnapshotSinkTests {
 
     @Test("After a failure, the sink throws at every further call")
     func failing() throws {
-        var (calls, got) = (0, [] as [UInt8])
+        var calls = 0
+        var got = [] as [UInt8]
         let sink = SnapshotSink(pieceSize: 4) { piece in
             calls += 1
             if calls == 2 { throw Full() }

@@ -49,7 +49,8 @@ struct TermRunsTests {
             for index in 0...last.index.rawValue + 2 {
                 for term in 0...last.term.rawValue + 1 {
                     let position = LogID(term: Term(term), index: LogIndex(index))
-                    var (purged, expected) = (log.runs, log)
+                    var purged = log.runs
+                    var expected = log
                     purged.purge(through: position)
                     expected.purge(through: position)
                     checked += 1
@@ -77,7 +78,8 @@ struct TermRunsTests {
     @Test("Two purges have the same result as one, and the log can then be appended to and truncated")
     func further() {
         for log in Self.logs(on: .zero) where log.entries.count == 6 {
-            var (twice, once) = (log.runs, log.runs)
+            var twice = log.runs
+            var once = log.runs
             twice.purge(through: log.entries[1])
             twice.purge(through: log.entries[3])
             once.purge(through: log.entries[3])

@@ -238,7 +238,8 @@ struct StoredApplierTests {
     @Test("A state of a later version halts the state machine at the start (C5, C10, C11)")
     func laterVersion() throws {
         var state = FrameworkState()
-        (state.last, state.version) = (LogID(term: 1, index: 5), 2)
+        state.last = LogID(term: 1, index: 5)
+        state.version = 2
         try StateStore(opening: StoredList(disk)).commit(&state)
         let halts = try Process(disk).halts
         #expect(halts.map(\.index) == [6] && halts[0].reason.hasSuffix("version 1: upgrade this node"))

@@ -10,7 +10,10 @@ struct StreamHubTests {
         var last: UInt8 = 0
         var streamPosition: Int64 = 0
 
-        mutating func apply(_ key: UInt8) { (last, streamPosition) = (key, streamPosition + 1) }
+        mutating func apply(_ key: UInt8) {
+            last = key
+            streamPosition += 1
+        }
         func answer(_ key: UInt8) -> String { "" }
         func changedKeys(after position: Int64) -> [[UInt8]]? { [[last]] }
 
@@ -23,7 +26,9 @@ struct StreamHubTests {
             }
         }
 
-        static let (endless, single, refused): (UInt8, UInt8, UInt8) = (100, 101, 102)
+        static let endless: UInt8 = 100
+        static let single: UInt8 = 101
+        static let refused: UInt8 = 102
     }
 
     /// A reader that keeps what it gets.
@@ -124,7 +129,8 @@ struct StreamHubTests {
 
     @Test("A reader that wants no part is not asked for, and later learns of the first change that it has missed")
     func slowReader() {
-        let (slow, quick) = (node.waiting(for: 1), node.waiting(for: 1))
+        let slow = node.waiting(for: 1)
+        let quick = node.waiting(for: 1)
         node.apply(2)
         for position in 1...3 {
             quick.want()
@@ -153,7 +159,8 @@ struct StreamHubTests {
 
     @Test("A snapshot wakes all streams with the position before it, but keeps that of an earlier change")
     func snapshot() {
-        let (idle, woken) = (node.waiting(for: 1), node.waiting(for: 2))
+        let idle = node.waiting(for: 1)
+        let woken = node.waiting(for: 2)
         node.apply(3, 2)
         idle.stream.requestProgress()
         node.hub.stateReplaced()
@@ -164,7 +171,8 @@ struct StreamHubTests {
 
     @Test("A state on disk gets no promise, because it may show a commit of which the hub has not heard yet (C13)")
     func stored() {
-        let (idle, woken) = (node.waiting(for: 1), node.waiting(for: 2))
+        let idle = node.waiting(for: 1)
+        let woken = node.waiting(for: 2)
         node.apply(2)
         idle.stream.requestProgress()
         for reader in [idle, woken] { reader.want() }
@@ -188,7 +196,8 @@ struct StreamHubTests {
 
     @Test("Streams take turns, and a turn ends when its time is over")
     func turns() {
-        let (busy, other) = (node.open(Keys.endless), node.open(1))
+        let busy = node.open(Keys.endless)
+        let other = node.open(1)
         node.serve { false }
         #expect(busy.take() == ["more"] && other.take().isEmpty)
         busy.want()

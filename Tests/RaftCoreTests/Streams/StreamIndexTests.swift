@@ -56,7 +56,8 @@ struct StreamIndexTests {
             guard id % 20 == 0 else { continue }
             let keys = id % 1000 == 0 ? nil : (0..<random.next() % 3).map { _ in random.key() }
             let expected = waiting.filter { concerns($0.value, keys) }.keys.sorted()
-            let (taken, isEmpty) = (index.take(concernedBy: keys), index.isEmpty)
+            let taken = index.take(concernedBy: keys)
+            let isEmpty = index.isEmpty
             for id in expected { waiting[id] = nil }
             try #require(taken == expected && isEmpty == waiting.isEmpty)
         }

@@ -20,7 +20,8 @@ struct ClusterHistoryTests {
                 members: members.map { .init(member: $0, addresses: []) }, voters: [1, 2, 3])
             for member in members {
                 var status = RaftStatus(member: member, clusterName: name, role: .follower, term: 0)
-                (status.membership, status.isMembershipCommitted) = (membership, true)
+                status.membership = membership
+                status.isMembershipCommitted = true
                 status.membershipID = LogID(term: 1, index: 1)
                 reports.append(MemberReport(status, state: .ready))
             }
@@ -54,9 +55,12 @@ struct ClusterHistoryTests {
         cluster.look()
         cluster.reports[0].status.commitIndex = 500
         // The buckets up to 1 ms and up to 10 ms.
-        (cluster.reports[0].commitTimes[9], cluster.reports[0].commitTimes[12]) = (98, 2)
+        cluster.reports[0].commitTimes[9] = 98
+        cluster.reports[0].commitTimes[12] = 2
         // Node 3 was restarted.
-        (cluster.reports[0].reads, cluster.reports[1].reads, cluster.reports[2].reads) = (20, 40, 0)
+        cluster.reports[0].reads = 20
+        cluster.reports[1].reads = 40
+        cluster.reports[2].reads = 0
         cluster.look(after: 2)
         cluster.look()
         cluster.look(without: [1])

@@ -158,7 +158,8 @@ struct MetricsServerTests {
     @Test("Requests above the limit get a 503, but neither they nor idle connections keep a probe out")
     func full() async throws {
         var limits = MetricsLimits()
-        (limits.maximumRequests, limits.requestTimeout) = (1, .seconds(3600))
+        limits.maximumRequests = 1
+        limits.requestTimeout = .seconds(3600)
         let asked = AsyncStream.makeStream(of: (@Sendable (MetricReport) -> Void).self)
         try await withServer(limits, ask: { asked.continuation.yield($0) }) { address in
             let served = try PlainSocket(address)

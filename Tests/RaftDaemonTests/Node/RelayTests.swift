@@ -135,7 +135,8 @@ struct RelayTests {
     @Test("With TLS, a member relays only what the role of the client allows (N3, W11)")
     func roles() async throws {
         let cluster = try await Cluster(usesTLS: true)
-        let (reader, writer) = (cluster.client(role: "read"), cluster.client(role: "write"))
+        let reader = cluster.client(role: "read")
+        let writer = cluster.client(role: "write")
         let command = try Self.put(1)
         _ = try await writer.propose(command)
         _ = try await reader.machine(KeyValueMachine.self).query(.get(key: [1]))

@@ -26,9 +26,8 @@ struct InheritedSocketsTests {
     @Test("They are matched by name and address")
     func matching() async throws {
         try await withTemporaryDirectory { directory in
-            let (peer, client) = (
-                try listeningSocket(at: directory + "/1.sock"), try listeningSocket(at: directory + "/c.sock")
-            )
+            let peer = try listeningSocket(at: directory + "/1.sock")
+            let client = try listeningSocket(at: directory + "/c.sock")
             defer {
                 close(peer)
                 close(client)

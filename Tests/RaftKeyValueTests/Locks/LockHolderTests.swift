@@ -39,7 +39,9 @@ struct LockHolderTests {
 
     @Test("A waiter that leaves removes its key, and the one behind it waits on for the holder")
     func leaving() async throws {
-        let (first, second, third) = (await scene.add(), await scene.add(), await scene.add())
+        let first = await scene.add()
+        let second = await scene.add()
+        let third = await scene.add()
         await scene.release(second)
         #expect(try await scene.queue.count == 2)
         #expect(second.hasEnded && second.token == nil && third.token == nil)
@@ -61,7 +63,8 @@ struct LockHolderTests {
 
     @Test("A holder that is cut off cancels its work before its deadline, and the next one starts after it")
     func cutOff() async throws {
-        let (holder, waiter) = (await scene.add(), await scene.add())
+        let holder = await scene.add()
+        let waiter = await scene.add()
         holder.network = .stalled
         await scene.pass(.milliseconds(9999))
         #expect(holder.cancelledAt == .seconds(8))
@@ -78,7 +81,8 @@ struct LockHolderTests {
         let holder = await scene.add()
         holder.network = .slowReplies
         await scene.pass(.seconds(3))
-        (holder.isFrozen, holder.network) = (true, .healthy)
+        holder.isFrozen = true
+        holder.network = .healthy
         await scene.pass(.milliseconds(5500))
         holder.isFrozen = false
         await scene.settle()
@@ -92,7 +96,8 @@ struct LockHolderTests {
 
     @Test("Holder and waiter survive a time without a leader, and with unknown outcomes", arguments: [false, true])
     func outage(isUnknown: Bool) async throws {
-        let (holder, waiter) = (await scene.add(), await scene.add())
+        let holder = await scene.add()
+        let waiter = await scene.add()
         await scene.pass(.milliseconds(2400))
         for one in scene.holders { one.network = isUnknown ? .losesReplies : .fails(noLeader) }
         await scene.pass(.seconds(4))
@@ -144,7 +149,8 @@ struct LockHolderTests {
 
     @Test("A deleted key or a revoked lease cancels the work at once", arguments: [false, true])
     func deleted(revokes: Bool) async throws {
-        let (holder, waiter) = (await scene.add(), await scene.add())
+        let holder = await scene.add()
+        let waiter = await scene.add()
         let item = try await scene.queue[0]
         if revokes {
             try await scene.store.revoke(#require(item.lease))
@@ -159,7 +165,8 @@ struct LockHolderTests {
 
     @Test("Watches that hang or fail only delay the news of a deleted key", arguments: [false, true])
     func brokenWatches(fails: Bool) async throws {
-        let (holder, waiter) = (await scene.add(), await scene.add())
+        let holder = await scene.add()
+        let waiter = await scene.add()
         for one in scene.holders { if fails { one.watchReply = .failed(noLeader) } else { one.watchesHang = true } }
         await scene.pass(.seconds(20))
         #expect(holder.sent.count < 100 && holder.cancelledAt == nil)
@@ -170,7 +177,8 @@ struct LockHolderTests {
 
     @Test("A compacted watch does not give the lock to a waiter, and the waiter watches again")
     func compacted() async throws {
-        let (holder, waiter) = (await scene.add(), await scene.add())
+        let holder = await scene.add()
+        let waiter = await scene.add()
         try await scene.store.put("other", "1")
         try await scene.store.compact(to: scene.store.put("other", "2"))
         await scene.settle()
@@ -181,7 +189,9 @@ struct LockHolderTests {
 
     @Test("A waiter whose key is deleted, or whose lease has ended, goes to the end", arguments: [false, true])
     func requeues(freezes: Bool) async throws {
-        let (first, second, third) = (await scene.add(), await scene.add(), await scene.add())
+        let first = await scene.add()
+        let second = await scene.add()
+        let third = await scene.add()
         if !freezes { try await scene.store.delete(scene.queue[1].key) }
         second.isFrozen = freezes
         await scene.pass(.seconds(11))
@@ -195,7 +205,8 @@ struct LockHolderTests {
 
     @Test("A waiter that is first does not start on an old renewal")
     func staleWaiter() async throws {
-        let (first, second) = (await scene.add(), await scene.add())
+        let first = await scene.add()
+        let second = await scene.add()
         second.network = .slowReplies
         await scene.release(first)
         // The reply that says "you are first" arrives after the lease has ended.
@@ -204,14 +215,16 @@ struct LockHolderTests {
         let third = await scene.add()
         await scene.pass(.seconds(11))
         #expect(third.token != nil)
-        (second.isFrozen, second.network) = (false, .healthy)
+        second.isFrozen = false
+        second.network = .healthy
         await scene.settle()
         #expect(second.token == nil && !second.hasEnded)
     }
 
     @Test("After a restore, a waiter from the backup gets a token above all that were given out")
     func restoredWaiter() async throws {
-        let (first, second) = (await scene.add(), await scene.add())
+        let first = await scene.add()
+        let second = await scene.add()
         let backup = scene.cluster.machine
         second.isFrozen = true
         await scene.release(first)
@@ -227,7 +240,8 @@ struct LockHolderTests {
 
     @Test("A holder gives up after a restore, which may have brought back the key of its predecessor")
     func restoredHolder() async throws {
-        let (first, second) = (await scene.add(), await scene.add())
+        let first = await scene.add()
+        let second = await scene.add()
         let backup = scene.cluster.machine
         await scene.release(first)
         await scene.pass(.seconds(1))
@@ -283,7 +297,9 @@ struct LockHolderTests {
                 case 0: one.isFrozen = true
                 case 1: one.network = try #require(networks.randomElement(using: &random))
                 case 2, 3: if one.token != nil, !one.isFrozen { await scene.release(one) }
-                default: (one.isFrozen, one.network) = (false, .healthy)
+                default:
+                    one.isFrozen = false
+                    one.network = .healthy
                 }
             }
             await scene.pass(.milliseconds(Int.random(in: 0...1500, using: &random)))

@@ -70,7 +70,8 @@ final class LockScene {
     /// Delivers the replies that wait. The requests that follow from them meet `network`.
     func deliverReplies(to holder: Holder, then network: Network) async {
         for (id, reply) in holder.replies { perform(holder.logic.receive(reply, to: id, at: now), for: holder) }
-        (holder.replies, holder.network) = ([], network)
+        holder.replies = []
+        holder.network = network
         await settle()
     }
 
@@ -156,7 +157,9 @@ final class LockScene {
                 holder.replies.removeAll { $0.id == id }
             case .startWork(let token, _): holder.token = token
             case .cancelWork: holder.cancelledAt = now
-            case .end(let error): (holder.hasEnded, holder.error) = (true, error)
+            case .end(let error):
+                holder.hasEnded = true
+                holder.error = error
             }
         }
     }

@@ -100,7 +100,8 @@ struct LockTests {
 
     @Test("A cancelled holder cancels its work, and renews the lock until the work has returned")
     func cancelledHolder() async throws {
-        let (notes, gate) = (Notes<String>(), Gate())
+        let notes = Notes<String>()
+        let gate = Gate()
         let holder = Task {
             try await store.withLock("job") { _ in
                 notes.add("started")
@@ -139,7 +140,8 @@ struct LockTests {
 
     @Test("onRenewal gets the deadline before the work starts, and again after each renewal")
     func renewals() async throws {
-        let (start, deadlines) = (ContinuousClock.now, Notes<ContinuousClock.Instant>())
+        let start = ContinuousClock.now
+        let deadlines = Notes<ContinuousClock.Instant>()
         try await store.withLock("job", onRenewal: deadlines.add) { _ in
             let first = try #require(deadlines.all.first)
             #expect((start + .seconds(9) ... .now + .seconds(9)).contains(first))

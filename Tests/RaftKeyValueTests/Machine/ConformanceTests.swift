@@ -15,7 +15,10 @@ struct ConformanceTests {
     @Test("The key-value state machine conforms, and every property is checked (C4, C7, K4)")
     func conforms() async throws {
         var options = StateMachineConformanceOptions()
-        if !isProving { (options.runs, options.commands) = (2, 120) }
+        if !isProving {
+            options.runs = 2
+            options.commands = 120
+        }
         let report = await StateMachineConformance(
             options: options, make: { KeyValueMachine() }, command: { Self.command(&$0) },
             queries: [

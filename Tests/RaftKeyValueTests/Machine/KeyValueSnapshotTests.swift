@@ -57,7 +57,8 @@ struct KeyValueSnapshotTests {
         var refused = 0
         for place in bytes.indices where bytes[place] != 7 {
             for flip: UInt8 in isProving ? [1, 2, 4, 0x7F, 0x80, 0xFF] : [place % 2 == 0 ? 2 : 0x80] {
-                var (store, damaged) = (store, bytes)
+                var store = store
+                var damaged = bytes
                 damaged[place] ^= flip
                 guard (try? store.reload(from: damaged)) != nil else {
                     refused += 1

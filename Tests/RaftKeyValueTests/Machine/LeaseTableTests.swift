@@ -40,7 +40,8 @@ struct LeaseTableTests {
     @Test("The store never chooses a number that it has chosen before, or that a client has taken")
     mutating func numbers() throws {
         var other = self
-        let (first, second) = (try other.grant().id, try other.grant(0).id)
+        let first = try other.grant().id
+        let second = try other.grant(0).id
         _ = try grant(second)
         #expect(try grant().id == first)
         try store.apply(.revoke(first))

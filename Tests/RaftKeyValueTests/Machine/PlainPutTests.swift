@@ -7,7 +7,8 @@ import Testing
 struct PlainPutTests {
     /// Applies a command with and without decoding it first, and expects equal results and states.
     private func compare(_ bytes: [UInt8], on store: inout DrivenMachine) throws {
-        var (other, output) = (store, KeyValueOutput?.none)
+        var other = store
+        var output = KeyValueOutput?.none
         let command = try? bytes.withUnsafeBytes { try KeyValueMachine.decodeCommand($0) }
         let version = try? bytes.withUnsafeBytes { try KeyValueMachine.version(ofEncoded: $0) }
         let result = Result { try bytes.withUnsafeBytes { try store.machine.apply(encoded: $0) { output = $0 } } }
@@ -68,7 +69,8 @@ struct PlainPutTests {
     @Test("Neither a prefetch nor the reuse of dropped history changes the state, or a copy of it (S7)")
     func reuse() throws {
         var store = try DrivenMachine(KeyValueLimits(historyBytes: 20_000))
-        var (reloaded, copies) = (store, [(DrivenMachine, [UInt8])]())
+        var reloaded = store
+        var copies = [(DrivenMachine, [UInt8])]()
         for number in 0..<1200 {
             let value = [UInt8](repeating: UInt8(number % 256), count: number % 90 == 0 ? 300 : 20)
             let put = KeyValueCommand.put(key: DrivenMachine.key(number % 7), value: value)

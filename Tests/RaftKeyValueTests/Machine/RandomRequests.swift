@@ -39,7 +39,8 @@ struct RandomRequests {
         if random.chance(500) { range.revision = someRevision() }
         if random.chance(400) { range.limit = random.index(below: 4) }
         if random.chance(400) { range.sortTarget = random.pick(RangeRequest.SortTarget.allCases) }
-        (range.isDescending, range.keysOnly) = (random.chance(400), random.chance(200))
+        range.isDescending = random.chance(400)
+        range.keysOnly = random.chance(200)
         range.countOnly = random.chance(100)
         if random.chance(100) { range.minModRevision = someRevision() }
         if random.chance(100) { range.maxModRevision = someRevision() }
@@ -51,7 +52,8 @@ struct RandomRequests {
     mutating func put() -> PutRequest {
         var put = PutRequest(
             key: key(), value: value(), lease: random.chance(300) ? lease() : nil, returnsPrevious: random.chance(300))
-        (put.keepsValue, put.keepsLease) = (random.chance(60), random.chance(100))
+        put.keepsValue = random.chance(60)
+        put.keepsLease = random.chance(100)
         if put.keepsValue, random.chance(800) { put.value = [] }
         return put
     }

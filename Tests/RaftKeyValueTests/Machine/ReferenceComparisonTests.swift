@@ -66,11 +66,13 @@ struct ReferenceComparisonTests {
             for index in expected.indices where expected[index].revision == reference.compacted {
                 expected[index].previous = nil
             }
-            var (events, next) = ([KeyValueEvent](), reference.compacted)
+            var events = [KeyValueEvent]()
+            var next = reference.compacted
             while next <= machine.revision {
                 let page = try machine.events(in: span, from: next, withPrevious: true, maxBytes: 900, maxWork: 7)
                 try #require(page.next > next && page.events.allSatisfy { $0.revision < page.next })
-                (events, next) = (events + page.events, page.next)
+                events = events + page.events
+                next = page.next
             }
             #expect(events == expected)
         }

@@ -29,7 +29,8 @@ struct RowTreeTests {
         var random = SeededRandom(seed: 1)
         let numbers = 0..<(isProving ? 40_000 : 1500)
         let steps = (inOrder ? Array(numbers) : numbers.shuffled(using: &random)) + numbers.shuffled(using: &random)
-        var (tree, present) = (RowTree(), Set<Int>())
+        var tree = RowTree()
+        var present = Set<Int>()
         var copies: [(RowTree, Set<Int>)] = []
         for (step, number) in steps.enumerated() {
             let key = DrivenMachine.key(number)
@@ -69,7 +70,8 @@ struct RowTreeTests {
             }
             return [UInt8](repeating: 7, count: prefix) + rest
         }
-        var (tree, present) = (RowTree(), Set<[UInt8]>())
+        var tree = RowTree()
+        var present = Set<[UInt8]>()
         let steps = isProving ? 100_000 : 3000
         for step in 0..<steps {
             let key = makeKey()
@@ -88,7 +90,8 @@ struct RowTreeTests {
 
     @Test("A prefetch reaches the row of each key, in trees of any height", arguments: [0, 1, 40, 1500])
     func prefetch(size: Int) {
-        var (tree, random) = (RowTree(), SeededRandom(seed: 3))
+        var tree = RowTree()
+        var random = SeededRandom(seed: 3)
         let keys = (0..<size).map { DrivenMachine.key(2 * $0 + 1) }.shuffled(using: &random)
         for key in keys { tree.set(key, to: 0) }
         func rows(for keys: [[UInt8]]) -> [[UInt8]] {
@@ -113,9 +116,11 @@ struct RowTreeTests {
     func order() {
         for length in 1...41 {
             for place in 0..<length {
-                var (low, high) = ([UInt8](repeating: 255, count: length), [UInt8](repeating: 0, count: length))
+                var low = [UInt8](repeating: 255, count: length)
+                var high = [UInt8](repeating: 0, count: length)
                 high[..<place] = low[..<place]
-                (low[place], high[place]) = (127, 128)
+                low[place] = 127
+                high[place] = 128
                 #expect(low.withUnsafeBytes { $0.compare(to: high) < 0 && $0.compare(to: low) == 0 })
                 #expect(high.withUnsafeBytes { $0.compare(to: low) > 0 && $0.compare(to: high + [0]) < 0 })
             }

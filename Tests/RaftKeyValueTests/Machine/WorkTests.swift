@@ -46,7 +46,8 @@ struct WorkTests {
             var request = RangeRequest(.all, sortTarget: target, isDescending: isDescending)
             let all = try store.machine.range(request).items
             for (skip, limit) in [(0, 1), (30, 70), (990, 10), (.max, .max)] {
-                (request.skip, request.limit) = (skip, limit)
+                request.skip = skip
+                request.limit = limit
                 let page = try store.machine.range(request)
                 #expect(page.items == Array(all.dropFirst(skip).prefix(limit)) && page.more == (skip < 990))
             }

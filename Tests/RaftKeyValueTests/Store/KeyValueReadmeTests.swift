@@ -85,7 +85,8 @@ struct KeyValueReadmeTests {
         #expect(owner == "ada")
 
         func move(_ amount: Int, from payer: KeyValueItem, to payee: KeyValueItem) async throws -> Bool {
-            var (source, target) = (try payer.decode(Account.self), try payee.decode(Account.self))
+            var source = try payer.decode(Account.self)
+            var target = try payee.decode(Account.self)
             source.balance -= amount
             target.balance += amount
             return try await store.transaction(
@@ -180,7 +181,8 @@ struct KeyValueReadmeTests {
 
     @Test("One instance of a service")
     func service() async throws {
-        let (reports, application) = (Idle(), Idle())
+        let reports = Idle()
+        let application = Idle()
         let services: [any Service] = [store.whileLocked("reports", run: reports), application]
         let group = ServiceGroup(services: services, logger: Logger(label: "test"))
         async let running: Void = group.run()

@@ -69,7 +69,8 @@ struct BandwidthTests {
         raft.snapshotEntries = snapshotEntries
         raft.snapshotRetained = 0
         let bench = try Bench(seed: 3, raft)
-        let (term, follower) = (bench.leader.seen.term, bench.follower)
+        let term = bench.leader.seen.term
+        let follower = bench.follower
         bench.cluster.core.crash(follower)
         _ = try bench.write(8, at: bench.leader)
         bench.cluster.core.start(follower)

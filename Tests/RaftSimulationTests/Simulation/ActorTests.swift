@@ -34,13 +34,17 @@ struct ActorTests {
 
     private func run(_ workload: Counting, seconds: UInt64 = 1) throws -> SimulationReport {
         var plan = SimulationPlan(seed: 3, options: ClusterOptions())
-        (plan.clients, plan.thinkTime, plan.end) = (1, 0...500_000_000, seconds * 1_000_000_000)
+        plan.clients = 1
+        plan.thinkTime = 0...500_000_000
+        plan.end = seconds * 1_000_000_000
         return try Simulation(plan, workload: workload, requirements: .short).run()
     }
 
     @Test("A stream goes on at other nodes and ends with the last state, which has the commands of actors too")
     func stream() throws {
-        var (applied, streamed, own) = ([0], [0], 0)
+        var applied = [0]
+        var streamed = [0]
+        var own = 0
         let workload = Counting { world in
             world.observeCommands { applied.append($0.machine.total) }
             let actor = world.makeActor()
@@ -65,7 +69,8 @@ struct ActorTests {
         var times: [Duration] = []
         _ = try run(
             Counting { world in
-                let (slow, frozen) = (world.makeActor(clockRate: 500...500), world.makeActor())
+                let slow = world.makeActor(clockRate: 500...500)
+                let frozen = world.makeActor()
                 let start = world.fastestClock
                 slow.after(.milliseconds(10)) { times.append(world.fastestClock - start) }
                 frozen.freeze(for: .seconds(1))

@@ -11,9 +11,13 @@ struct KeyValueSimulationTests {
     /// Returns a plan that costs little, in which a node that falls behind soon needs a snapshot.
     private func plan(seed: UInt64, seconds: UInt64) -> SimulationPlan {
         var options = ClusterOptions()
-        (options.raft.snapshotEntries, options.raft.snapshotRetained, options.raft.snapshotPinned) = (20, 0, 0)
+        options.raft.snapshotEntries = 20
+        options.raft.snapshotRetained = 0
+        options.raft.snapshotPinned = 0
         var plan = SimulationPlan(seed: seed, options: options)
-        (plan.clients, plan.leaseReaders, plan.thinkTime) = (2, 0, 0...150_000_000)
+        plan.clients = 2
+        plan.leaseReaders = 0
+        plan.thinkTime = 0...150_000_000
         plan.end = seconds * 1_000_000_000
         return plan
     }

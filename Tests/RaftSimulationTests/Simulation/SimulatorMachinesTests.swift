@@ -20,7 +20,8 @@ struct SimulatorMachinesTests {
         try await StateMachineConformance(
             make: { ScenarioMachine() },
             command: { random in
-                let (key, value) = ("key \(random.index(below: 5))", "\(random.index(below: 9))")
+                let key = "key \(random.index(below: 5))"
+                let value = "\(random.index(below: 9))"
                 switch random.index(below: 4) {
                 case 0: return .get(key)
                 case 1: return .delete(key)

@@ -14,8 +14,10 @@ struct StoredStateTests {
 
     private func makeCluster(witnesses: Int = 0, snapshotEntries: Int = 0) throws -> Cluster {
         var options = ClusterOptions()
-        (options.isStored, options.witnesses) = (true, witnesses)
-        (options.raft.snapshotEntries, options.raft.snapshotRetained) = (snapshotEntries, 0)
+        options.isStored = true
+        options.witnesses = witnesses
+        options.raft.snapshotEntries = snapshotEntries
+        options.raft.snapshotRetained = 0
         return try Cluster(options, seed: 1) { RegisterMachine() }
     }
 

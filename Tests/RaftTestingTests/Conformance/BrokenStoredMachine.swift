@@ -114,7 +114,8 @@ final class FileAccounts: StoredStateMachine {
 
     func advance(to entry: EntryPosition) {
         state.withLock { state in
-            (state.time, state.hasApplied) = (entry.time, true)
+            state.time = entry.time
+            state.hasApplied = true
             guard entry.version == 2, !state.isMigrated else { return }
             state.working.balances.append(0)
             state.isMigrated = true
@@ -203,8 +204,11 @@ final class FileAccounts: StoredStateMachine {
     /// Makes `content` the last commit, and begins the next transaction.
     private func show(_ content: Content) {
         state.withLock { state in
-            (state.committed, state.working, state.timer) = (content, content.accounts, content.accounts.deadline)
-            (state.isMigrated, state.commandsInBatch) = (content.accounts.balances.count > 2, 0)
+            state.committed = content
+            state.working = content.accounts
+            state.timer = content.accounts.deadline
+            state.isMigrated = content.accounts.balances.count > 2
+            state.commandsInBatch = 0
         }
     }
 

@@ -41,7 +41,8 @@ struct BrokenTimerTests {
     func found(fault: Fault, property: String) async throws {
         func check(_ fault: Fault?) async throws {
             var options = StateMachineConformanceOptions()
-            (options.runs, options.commands) = (1, 100)
+            options.runs = 1
+            options.commands = 100
             let suite = StateMachineConformance(
                 options: options, make: { Hold(fault: fault) }, command: { 1 + $0.index(below: 9) },
                 state: { $0.deadline })

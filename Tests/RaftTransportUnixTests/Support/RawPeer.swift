@@ -64,7 +64,9 @@ final class RawPeer {
             case .piece:
                 pieces += frame.body
                 continue
-            case .lastPiece: (frame.body, pieces) = (pieces + frame.body, [])
+            case .lastPiece:
+                frame.body = pieces + frame.body
+                pieces = []
             case .envelope: break
             default: throw TestFailure("a frame of kind \(frame.kind.rawValue) came")
             }

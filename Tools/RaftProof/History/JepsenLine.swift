@@ -36,7 +36,9 @@ enum JepsenLine {
         guard fields.count == 4 else {
             throw HistoryLineError("an event has a process, a type, an operation and a value; this one ends too early")
         }
-        let (type, operation, text) = (fields[1], fields[2], fields[3])
+        let type = fields[1]
+        let operation = fields[2]
+        let text = fields[3]
         let isTimeOut = text == ":timed-out"
         guard [":read", ":write", ":cas"].contains(operation) else {
             throw HistoryLineError(

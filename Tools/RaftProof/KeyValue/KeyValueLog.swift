@@ -40,7 +40,8 @@ final class KeyValueLog<Machine: KeyValueLike> {
 
     /// Returns the position of the last step before `time`.
     private func position(before time: UInt64) -> Int {
-        var (low, high) = (0, steps.count)
+        var low = 0
+        var high = steps.count
         while high - low > 1 {
             let middle = (low + high) / 2
             if steps[middle].time < time { low = middle } else { high = middle }

@@ -41,7 +41,9 @@ final class LockUser<Machine: KeyValueLike> {
 
     /// Forgets the present holder, as a dead process does, and starts the next one a little later.
     func begin() {
-        (holder, wake, attempt) = (nil, nil, attempt + 1)
+        holder = nil
+        wake = nil
+        attempt += 1
         closeWatches { _ in true }
         updateClaim()
         guard !log.world.isEnding else { return }
@@ -98,7 +100,8 @@ final class LockUser<Machine: KeyValueLike> {
         if token <= lock.token { log.world.fail("locks", "the token \(token) follows the token \(lock.token)") }
         if let last = lock.lastHolder, last != ObjectIdentifier(self) { log.world.count(.lockChangedHands) }
         if lock.claims.count > 1 { log.world.count(.lockTakenOver) }
-        (lock.token, lock.lastHolder) = (token, ObjectIdentifier(self))
+        lock.token = token
+        lock.lastHolder = ObjectIdentifier(self)
         let span = actor.random.next(in: actor.random.pick([0...200, 0...200, 500...4000]))
         actor.after(.milliseconds(span)) { [self, attempt] in
             guard attempt == self.attempt else { return }
@@ -128,7 +131,8 @@ final class LockUser<Machine: KeyValueLike> {
     }
 
     private func propose(_ command: KeyValueCommand, _ reply: @escaping (LockHolder.Reply) -> Void) {
-        let (sentAt, ownTime) = (log.world.fastestClock, now)
+        let sentAt = log.world.fastestClock
+        let ownTime = now
         actor.propose(command) { [self] result in
             if case .success(let output) = result { log.leases.acknowledged(command, output, sentAt: sentAt) }
             if countsFromReplies, case .success(.renewed) = result { uncounted += max(.zero, now - ownTime) }

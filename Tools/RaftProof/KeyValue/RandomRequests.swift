@@ -76,7 +76,9 @@ struct RandomRequests {
     private mutating func put(_ key: [UInt8]) -> PutRequest {
         var request = PutRequest(key: key, value: Array("\(serial)".utf8), returnsPrevious: random.chance(500))
         switch random.index(below: 20) {
-        case 0: (request.value, request.keepsValue) = ([], true)
+        case 0:
+            request.value = []
+            request.keepsValue = true
         case 1: request.keepsLease = true
         case 2..<9 where !state.leases.isEmpty: request.lease = lease()
         default: break

@@ -44,7 +44,8 @@ final class Watcher<Machine: KeyValueLike> {
             reportsProgress: actor.random.chance(500))
         // A stale watch also goes on at nodes that are behind it, and that may need a snapshot.
         let isStale = actor.random.chance(500)
-        (earliest, next) = (isStale ? 1 : log.model.state.revision, request.start)
+        earliest = isStale ? 1 : log.model.state.revision
+        next = request.start
         actor.trace("watches from \(next.map { "revision \($0)" } ?? "now") on")
         stream?.close()
         stream = actor.stream(.watch(request), isStale ? .stale : .linearizable) { [self] result in

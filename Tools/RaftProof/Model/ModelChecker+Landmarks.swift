@@ -4,7 +4,8 @@ import RaftCore
 extension ModelChecker {
     mutating func noteLandmarks(_ outcome: Outcome) {
         var found = outcome.landmarks
-        let (first, count) = (next.servers, next.servers.count)
+        let first = next.servers
+        let count = next.servers.count
         var led: UInt64 = 0
         var leaders = 0
         for slot in 0..<count {

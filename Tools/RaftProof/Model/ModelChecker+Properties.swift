@@ -43,7 +43,8 @@ extension ModelChecker {
     }
 
     private func violation(between first: UInt32, and second: UInt32) -> ModelViolation? {
-        let (one, other) = (tables.summaries[Int(first)], tables.summaries[Int(second)])
+        let one = tables.summaries[Int(first)]
+        let other = tables.summaries[Int(second)]
         if one.ledTerms & other.ledTerms != 0 {
             let term = (one.ledTerms & other.ledTerms).trailingZeroBitCount
             return ModelViolation(

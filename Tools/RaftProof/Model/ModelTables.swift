@@ -166,7 +166,8 @@ struct ModelTables: Sendable {
         for number in sent { inputs.append(.deliver(UInt32(number), at: .recent)) }
         for input in inputs {
             audits += 1
-            let (one, other) = (step(input, on: known), step(input, on: server))
+            let one = step(input, on: known)
+            let other = step(input, on: server)
             func content(_ step: ServerStep) -> [UInt64] {
                 [step.result.fingerprints(renaming, logs)[0]]
                     + (step.sends + step.heartbeats).map {

@@ -12,7 +12,10 @@ enum MachineProbes {
         guard pipe(&there) == 0, pipe(&back) == 0 else {
             throw BenchError("cannot create a pipe: \(String(cString: strerror(errno)))")
         }
-        let (thereIn, thereOut, backIn, backOut) = (there[0], there[1], back[0], back[1])
+        let thereIn = there[0]
+        let thereOut = there[1]
+        let backIn = back[0]
+        let backOut = back[1]
         @Sendable func send(_ byte: UInt8, to pipe: Int32) -> Bool {
             var byte = byte
             return write(pipe, &byte, 1) == 1

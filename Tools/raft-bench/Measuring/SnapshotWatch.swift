@@ -52,7 +52,8 @@ struct SnapshotWatch: Sendable {
     static func wait(for count: Int, of cluster: ProcessCluster, in schedule: Schedule) async throws -> [Span] {
         var watch = SnapshotWatch()
         while true {
-            let (now, roundsBefore) = (MonotonicClock.nanoseconds(), watch.rounds)
+            let now = MonotonicClock.nanoseconds()
+            let roundsBefore = watch.rounds
             let seconds = schedule.seconds(until: now)
             for node in cluster.ids {
                 try cluster.requireRunning(node)

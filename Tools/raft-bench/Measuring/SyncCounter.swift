@@ -41,7 +41,8 @@ enum SyncCounter {
 
     /// Returns the number of intervals in the output of `perf stat -x , -I`, and the sum of their counts.
     static func total(in text: String) -> (intervals: Int, count: Int) {
-        var (times, count) = (Set<Double>(), 0)
+        var times = Set<Double>()
+        var count = 0
         for line in text.split(separator: "\n") {
             let fields: [Substring] = line.drop { $0 == " " }.split(separator: ",", omittingEmptySubsequences: false)
             guard fields.count > 3, let time = Double(fields[0]) else { continue }

@@ -21,7 +21,8 @@ struct Usage: Hashable, Sendable {
         during work: () async throws -> Void
     ) async throws -> Usage {
         func disk() -> DiskCounters? { directory.isUsed ? DiskCounters(under: directory.path) : DiskCounters() }
-        let (processor, diskBefore) = (ProcessUsage.processorSeconds(withChildren: children), disk())
+        let processor = ProcessUsage.processorSeconds(withChildren: children)
+        let diskBefore = disk()
         let host = HostTime()
         try await work()
         return Usage(

@@ -27,7 +27,8 @@ struct Load: Sendable {
     /// Returns a key. All keys have the same length, so that all operations cost the same.
     static func key(_ number: Int) -> [UInt8] {
         var key = firstKey
-        var (rest, position) = (number, key.count)
+        var rest = number
+        var position = key.count
         while rest > 0 {
             position -= 1
             key[position] += UInt8(rest % 10)
@@ -42,7 +43,8 @@ struct Load: Sendable {
 extension Load.Requests {
     /// Returns puts and gets of random keys.
     static func random(_ parameters: BenchParameters) -> Self {
-        let (keys, value) = (UInt64(parameters.keys), [UInt8](repeating: UInt8(ascii: "v"), count: parameters.size))
+        let keys = UInt64(parameters.keys)
+        let value = [UInt8](repeating: UInt8(ascii: "v"), count: parameters.size)
         return Self(
             make: { _, choice in
                 let key = Load.key(Int(choice.next() % keys))
@@ -54,7 +56,8 @@ extension Load.Requests {
 
     /// Returns puts of all keys in turn.
     static func filling(_ parameters: BenchParameters) -> Self {
-        let (keys, value) = (parameters.keys, [UInt8](repeating: UInt8(ascii: "v"), count: parameters.size))
+        let keys = parameters.keys
+        let value = [UInt8](repeating: UInt8(ascii: "v"), count: parameters.size)
         return Self { number, _ in
             .propose(try KeyValueCommand.put(key: Load.key(keys - 1 - number % keys), value: value).encoded())
         }

@@ -51,7 +51,8 @@ struct LargeDatabase: Sendable {
 
     /// Returns the rows for memory and disk. They have the highest values of all nodes and runs.
     func underWrites() async throws -> [TableRow] {
-        var (results, memory) = ([BenchResult](), 0.0)
+        var results = [BenchResult]()
+        var memory = 0.0
         let disk = try await Peak.of({ processes.ids.map { files(of: $0).overhead }.max() ?? .nan }) {
             memory = try await Peak.of({ Self.memory(of: processes) }) {
                 results = try await repeated(runs) { try await cluster.insert(clients: Self.writes.clients) }
@@ -92,7 +93,8 @@ struct LargeDatabase: Sendable {
     /// Adds one empty node after another. Returns the rows for the writes meanwhile, and for the copies afterwards.
     func join() async throws -> [TableRow] {
         var phases: [(before: Measurement, during: Measurement)] = []
-        var (left, waits) = (0, [Double]())
+        var left = 0
+        var waits = [Double]()
         for spare in processes.spares {
             // Otherwise the node could get the log instead of a copy.
             try await cluster.withClient { _ = try await $0.snapshot(compacting: true) }

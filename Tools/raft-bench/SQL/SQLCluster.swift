@@ -67,7 +67,8 @@ struct SQLCluster: Sendable {
     /// Runs `body` with a client that has its own connection, and waits long for answers.
     func withClient(_ body: (RaftClient) async throws -> Void) async throws {
         var options = RaftClientOptions()
-        (options.timeout, options.attemptTimeout) = (.seconds(600), .seconds(600))
+        options.timeout = .seconds(600)
+        options.attemptTimeout = .seconds(600)
         let client = try processes.client(options: options)
         try await body(client)
         await client.close()

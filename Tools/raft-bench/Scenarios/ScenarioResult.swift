@@ -8,7 +8,8 @@ struct ScenarioResult: Sendable {
         let (key, unit) = scenario.kind == .catchUp ? ("mb_s", "MB/s") : ("ms", "ms")
         let sorted = values.sorted()
         let median = values.median
-        let (lowest, highest) = (sorted[0], sorted[sorted.count - 1])
+        let lowest = sorted[0]
+        let highest = sorted[sorted.count - 1]
         text =
             "\(scenario.workload): median \(median.grouped) \(unit), lowest \(lowest.grouped) \(unit), "
             + "highest \(highest.grouped) \(unit)"

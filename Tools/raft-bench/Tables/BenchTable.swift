@@ -35,12 +35,15 @@ struct BenchTable: Sendable {
         var highest = (writes: 0.0, clients: 1)
         for readRatio in [0.0, 1] {
             for clients in [1, 64, 1024] {
-                (load.readRatio, load.clients) = (readRatio, clients)
+                load.readRatio = readRatio
+                load.clients = clients
                 let throughput = try await showRow(load, runs: runs)
                 if readRatio == 0, throughput > highest.writes { highest = (throughput, clients) }
             }
         }
-        (load.readRatio, load.clients, load.rate) = (0, highest.clients, max(1, highest.writes / 2))
+        load.readRatio = 0
+        load.clients = highest.clients
+        load.rate = max(1, highest.writes / 2)
         try await showRow(load, runs: runs)
         if printer.format == .text { print() }
         for scenario in scenarios {
@@ -81,7 +84,8 @@ struct BenchTable: Sendable {
     }
 
     static func row(_ result: BenchResult) -> String {
-        let (parameters, measurement) = (result.parameters, result.measurement)
+        let parameters = result.parameters
+        let measurement = result.measurement
         var cells = [
             parameters.level.rawValue, parameters.storage.rawValue, parameters.transportName, "\(parameters.tracing)",
             "\(parameters.size)", parameters.readRatio.percent, "\(parameters.clients)",

@@ -12,8 +12,11 @@ struct GrowthTable: Sendable {
     func loads(of row: Row) -> [BenchParameters] {
         func load(keys: Int, size: Int = 256, clients: Int = 1024, nodes: Int = 3) -> BenchParameters {
             var load = BenchTable.durable(clients: clients, duration: duration)
-            (load.keys, load.size, load.nodes) = (max(1, keys), size, nodes)
-            (load.snapshots, load.tracing.sink) = (1, .raftd)
+            load.keys = max(1, keys)
+            load.size = size
+            load.nodes = nodes
+            load.snapshots = 1
+            load.tracing.sink = .raftd
             return load
         }
         switch row {

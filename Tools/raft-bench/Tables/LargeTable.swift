@@ -56,7 +56,8 @@ struct LargeTable: Sendable {
 
     private func load(keys: Int, clients: Int = 1024) -> BenchParameters {
         var load = BenchTable.durable(clients: clients, duration: duration)
-        (load.keys, load.tracing.sink) = (keys, .raftd)
+        load.keys = keys
+        load.tracing.sink = .raftd
         return load
     }
 
@@ -101,14 +102,18 @@ struct LargeTable: Sendable {
 
     /// Measures one long run. A percentile needs many snapshots more than it needs repetitions.
     private func tail(of cluster: LoadedCluster, rate: Double) async throws -> BenchResult {
-        try await cluster.measure { ($0.rate, $0.snapshots) = (max(1, rate), snapshots) }
+        try await cluster.measure {
+            $0.rate = max(1, rate)
+            $0.snapshots = snapshots
+        }
     }
 
     /// Returns the rows for the 99th and the 99.9th percentile.
     /// - Parameter cycle: The time of one write at the limit, in seconds.
     static func tailRows(_ result: BenchResult, cycle: Double) -> [TableRow] {
         let name = "\(Double(result.parameters.keys).grouped) keys at 5 % of the limit"
-        let (p99, p999) = (result.latencies[1] / 1e6, result.latencies[2] / 1e6)
+        let p99 = result.latencies[1] / 1e6
+        let p999 = result.latencies[2] / 1e6
         var first = TableRow(
             "\(name): 99th percentile", p99 / cycle, unit: "cycles", goal: .atMost(12),
             details: [("cycle_us", cycle * 1e6)] + tailDetails(result))
@@ -133,7 +138,8 @@ struct LargeTable: Sendable {
     }
 
     private static func tailDetails(_ result: BenchResult) -> [(String, Double)] {
-        let (parameters, measurement) = (result.parameters, result.measurement)
+        let parameters = result.parameters
+        let measurement = result.measurement
         return [("keys", Double(parameters.keys)), ("rate", parameters.rate ?? .nan)] + [result].details + [
             ("p999_ms", result.latencies[2] / 1000), ("duration_s", measurement.seconds),
             ("snapshots", Double(result.snapshotRounds)),

@@ -73,7 +73,8 @@ struct Attack {
 
     /// Returns a frame. Sometimes it is repeated, incomplete, damaged, or preceded by a second greeting.
     private mutating func bytes(for target: Int, on number: Int) throws -> [UInt8] {
-        let (node, source) = (targets[target].node, source)
+        let node = targets[target].node
+        let source = source
         var bytes = try changed { try source.frame(for: node, on: number, using: &$0) }
         switch Int.random(in: 0..<64, using: &random) {
         case 0: bytes = Array(repeatElement(bytes, count: bytes.count < 1000 ? 50 : 2).joined())

@@ -21,7 +21,8 @@ struct FrameMutator {
     init(isFramed: Bool) { self.isFramed = isFramed }
 
     mutating func update(with status: RaftStatus) {
-        let (term, last) = (status.term.rawValue, status.lastIndex.rawValue)
+        let term = status.term.rawValue
+        let last = status.lastIndex.rawValue
         numbers = Self.bounds + [term, term + 1, last, last + 1, status.commitIndex.rawValue]
     }
 

@@ -114,7 +114,9 @@ final class BatchWriter {
 
     func begin() throws {
         try connection.run("BEGIN IMMEDIATE")
-        (hasCommands, wasCommitDenied, wasRolledBack) = (false, false, false)
+        hasCommands = false
+        wasCommitDenied = false
+        wasRolledBack = false
     }
 
     func commit(_ changes: [StateRecord]) throws {

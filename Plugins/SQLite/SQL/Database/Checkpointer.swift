@@ -121,7 +121,8 @@ final class Checkpointer: @unchecked Sendable {
     private func copyPages() throws -> Bool {
         var before: Int32 = 0
         for _ in 0..<8 {
-            var (logged, copied): (Int32, Int32) = (0, 0)
+            var logged: Int32 = 0
+            var copied: Int32 = 0
             guard
                 sqlite3_wal_checkpoint_v2(connection.handle, "main", SQLITE_CHECKPOINT_PASSIVE, &logged, &copied)
                     == 0

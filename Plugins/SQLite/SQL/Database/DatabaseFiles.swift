@@ -84,7 +84,8 @@ final class DatabaseFiles {
 
     /// Returns the room on the disk for a database whose pages in use take `usedBytes`; nil if it is unknown.
     func measureDisk(usedBytes: Int) -> DiskSpace? {
-        var (system, file) = (statvfs(), stat())
+        var system = statvfs()
+        var file = stat()
         guard statvfs(path, &system) == 0, system.f_blocks > 0, stat(path, &file) == 0 else { return nil }
         func bytes(_ blocks: some BinaryInteger) -> Int { Int(clamping: Int128(blocks) * Int128(system.f_frsize)) }
         // Free pages that are holes are no room. A file system that compresses needs less than the size, too.

@@ -17,7 +17,8 @@ enum DeferredKeys {
     }
 
     static func areViolated(on connection: RawConnection) -> Bool {
-        var (count, highest): (Int32, Int32) = (0, 0)
+        var count: Int32 = 0
+        var highest: Int32 = 0
         sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &count, &highest, 0)
         return count > 0
     }

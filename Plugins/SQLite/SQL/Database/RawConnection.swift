@@ -50,11 +50,15 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
             throw SQLiteFailure(lastOf: opened)
         }
         sqlite3_extended_result_codes(opened, 1)
-        (handle, ownsHandle) = (opened, true)
+        handle = opened
+        ownsHandle = true
     }
 
     /// Uses a connection that another object owns. ``close()`` then finalizes only the statements of this object.
-    init(borrowing handle: OpaquePointer) { (self.handle, ownsHandle) = (handle, false) }
+    init(borrowing handle: OpaquePointer) {
+        self.handle = handle
+        ownsHandle = false
+    }
 
     deinit { close() }
 

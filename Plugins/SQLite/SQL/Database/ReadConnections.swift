@@ -95,7 +95,8 @@ final class ReadConnections<Connection: DatabaseConnection>: Sendable {
 
     private static func retire(_ state: inout State) {
         for connection in state.idle { connection.close() }
-        (state.path, state.idle) = (nil, [])
+        state.path = nil
+        state.idle = []
         state.generation += 1
     }
 }

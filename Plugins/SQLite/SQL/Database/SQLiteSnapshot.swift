@@ -69,7 +69,8 @@ public enum SQLiteSnapshot {
         guard try source.read(UInt32.self) == 1 else {
             throw StorageError(.tooNew, "a newer release has written the snapshot: upgrade this program")
         }
-        let (size, count) = (Int(try source.read(UInt32.self)), Int(try source.read(UInt32.self)))
+        let size = Int(try source.read(UInt32.self))
+        let count = Int(try source.read(UInt32.self))
         guard (512...65536).contains(size), size.nonzeroBitCount == 1 else {
             throw StorageError(.damaged, "the snapshot has the impossible page size \(size)")
         }
@@ -98,7 +99,8 @@ public enum SQLiteSnapshot {
         else { throw StorageError(.damaged, "the snapshot has \(used.count) of \(count) pages") }
         if missing > 0 { try used.listFreePages(in: &first, write: write) }
         // Turns the write-ahead mode off, so that the file is complete by itself.
-        (first.bytes[18], first.bytes[19]) = (1, 1)
+        first.bytes[18] = 1
+        first.bytes[19] = 1
         try write(first, as: 1)
     }
 

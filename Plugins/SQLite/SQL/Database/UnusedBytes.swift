@@ -20,7 +20,8 @@ struct UnusedBytes {
     static func clear(in file: Int32, at path: String, roots: [Int]) throws {
         var bytes = UnusedBytes(file: file, path: path)
         var firstTrunk = 0
-        var (size, reserved) = (0, 0)
+        var size = 0
+        var reserved = 0
         try bytes.edit(1) { header in
             size = try header.number(at: 16, bytes: 2)
             reserved = try header.number(at: 20, bytes: 1)
@@ -54,7 +55,8 @@ struct UnusedBytes {
         try edit(number) { [usable] page in
             let header = number == 1 ? 100 : 0
             let kind = try page.number(at: header, bytes: 1)
-            let (isLeaf, isTable) = (kind & 8 != 0, kind & 1 != 0)
+            let isLeaf = kind & 8 != 0
+            let isTable = kind & 1 != 0
             let pointers = header + (isLeaf ? 8 : 12)
             let cells = try page.number(at: header + 3, bytes: 2)
             if !isLeaf { children.append(try page.number(at: header + 8)) }

@@ -25,7 +25,8 @@ struct UsedPages {
             try check()
             guard insert(Int(rows.integer(at: 0))) else { return nil }
         }
-        let (size, total) = (try connection.run("PRAGMA page_size"), try connection.run("PRAGMA page_count"))
+        let size = try connection.run("PRAGMA page_size")
+        let total = try connection.run("PRAGMA page_count")
         guard count + free == Self.count(through: Int(total), pageSize: Int(size)) else { return nil }
     }
 
@@ -57,7 +58,8 @@ struct UsedPages {
         let size = first.bytes.count
         // SQLite itself leaves the last six slots empty.
         let slots = (size - Int(first.bytes[20])) / 4 - 8
-        var (trunk, free) = (0, 0)
+        var trunk = 0
+        var free = 0
         var group: [Int] = []
         // From the end, so that the first pages are used first.
         for number in (1...last).reversed() {

@@ -27,7 +27,8 @@ struct Expansion {
 
     /// The views by name; nil until a statement needs them.
     private var views: [[UInt8]: [Text]]?
-    private var (size, selects) = (0, 0)
+    private var size = 0
+    private var selects = 0
 
     /// Throws an ``SQLError`` if a statement is too large to compile.
     mutating func check(_ statement: StatementOutline, on connection: RawConnection) throws {
@@ -50,7 +51,8 @@ struct Expansion {
     }
 
     private mutating func check(_ text: Text, on connection: RawConnection) throws {
-        (size, selects) = (0, 0)
+        size = 0
+        selects = 0
         // Parts without a SELECT may be generated columns. Each can use the one before.
         let columns = text.parts.dropFirst().filter { $0.selects == 0 }
         guard columns.reduce(0, { $0 + $1.depth + 5 }) <= Self.maximumDepth else {

@@ -243,7 +243,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             }
         }
         guard positional.isEmpty else {
-            let (given, used) = (statement.parameters.count, statement.parameters.count - positional.count)
+            let given = statement.parameters.count
+            let used = statement.parameters.count - positional.count
             throw SQLError(.invalid, "there are \(given) values for \(used) positional parameters")
         }
     }
@@ -486,7 +487,8 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
     private func checkMemory() throws {
         guard let limit = limits.memory else { return }
         func peak(_ kind: Int32, resets: Bool) -> Int64 {
-            var (now, peak): (sqlite3_int64, sqlite3_int64) = (0, 0)
+            var now: sqlite3_int64 = 0
+            var peak: sqlite3_int64 = 0
             sqlite3_status64(kind, &now, &peak, resets ? 1 : 0)
             return peak
         }

@@ -57,9 +57,11 @@ struct StatementOutline {
     init(_ text: UnsafePointer<CChar>, isOneStatement: Bool) {
         let start = UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self)
         var tokens = Tokenizer(next: start)
-        var (previous, wasTable) = (Token.other, false)
+        var previous = Token.other
+        var wasTable = false
         // The body of a trigger has semicolons. It lasts until `; END`.
-        var (creates, isInTrigger) = (false, false)
+        var creates = false
+        var isInTrigger = false
         while size <= Expansion.maximumSize, let (token, bytes) = tokens.read() {
             if token == .semicolon, isOneStatement, !isInTrigger {
                 if size == 0 { continue } else { break }
@@ -95,7 +97,8 @@ struct StatementOutline {
                 if isTable { parts[group.part].tables.append(group.name) }
             case .as, .in, .other: break
             }
-            (previous, wasTable) = (token, isTable)
+            previous = token
+            wasTable = isTable
         }
         while !outerGroups.isEmpty { close() }
         parts[0].size = size
@@ -125,7 +128,8 @@ struct StatementOutline {
     private mutating func close() {
         guard var outer = outerGroups.popLast() else { return }
         if let start = group.start {
-            (parts[group.part].size, parts[group.part].depth) = (size - start, group.depth)
+            parts[group.part].size = size - start
+            parts[group.part].depth = group.depth
         } else {
             outer.innerDepth = max(outer.innerDepth, group.depth)
         }
@@ -187,7 +191,8 @@ private struct Tokenizer {
 
     /// Moves behind a token; returns nil for a space or a comment.
     private mutating func advance() -> Token? {
-        let (start, first) = (next, character)
+        let start = next
+        let first = character
         next += 1
         switch first {
         case "(": return .open
@@ -249,7 +254,9 @@ extension StatementOutline {
     static func onlyDeletes(_ text: String) -> Bool {
         text.withCString { text in
             var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
-            var (previous, depth, isInWith) = (Token.semicolon, 0, false)
+            var previous = Token.semicolon
+            var depth = 0
+            var isInWith = false
             while let (token, bytes) = tokens.read() {
                 defer { previous = token }
                 // The verb follows the last common table expression.

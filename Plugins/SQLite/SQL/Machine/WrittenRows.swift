@@ -27,7 +27,9 @@ struct WrittenRows {
             throw StorageError(
                 .misuse, "this SQLite cannot count written bytes: use one built with SQLITE_ENABLE_PREUPDATE_HOOK")
         }
-        (self.install, self.count, self.value) = (install, count, value)
+        self.install = install
+        self.count = count
+        self.value = value
     }
 
     /// Returns the size of the new row. Only the hook may call this.

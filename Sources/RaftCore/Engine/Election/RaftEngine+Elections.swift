@@ -24,7 +24,10 @@ package struct Election: Hashable, Sendable {
     }
 
     /// Forgets the votes. A former leader's request must not count again in later elections.
-    mutating func endCampaign() { (votes, transferredFrom) = ([], .zero) }
+    mutating func endCampaign() {
+        votes = []
+        transferredFrom = .zero
+    }
 
     mutating func countVote(of slot: Int) { if slot < votes.count { votes[slot] = true } }
 

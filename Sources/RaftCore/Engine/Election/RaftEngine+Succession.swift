@@ -32,7 +32,8 @@ struct Lag: Sendable {
     mutating func update(reached: LogIndex, next: LogIndex, at now: Instant) {
         guard reached >= goal else { return }
         previous = since.map { now - $0 } ?? .max
-        (goal, since) = (next, now)
+        goal = next
+        since = now
     }
 
     /// Returns the time for which the present goal has not been reached.
@@ -80,7 +81,9 @@ extension RaftEngine {
         guard role == .leader else { return }
         let isForDisk = isDiskTheBottleneck
         for slot in progress.indices where slot != ownSlot {
-            let (match, commit, now) = (peers[slot].matchIndex, commitIndex, self.now)
+            let match = peers[slot].matchIndex
+            let commit = commitIndex
+            let now = self.now
             peers[slot].times.lag.update(reached: match, next: commit, at: now)
             let isBetter =
                 (isForDisk ? hasMuchFasterDisk(slot) : isPreferred(slot)) && !peers[slot].fitness.isDelayed
@@ -93,7 +96,8 @@ extension RaftEngine {
             now >= times.succession.pauseEnd, mayHandOver(isForDisk: isForDisk)
         else { return }
         times.succession.startPause(at: now, unit: options.probation)
-        let (own, other) = (times.succession.own, peers[slot].fitness)
+        let own = times.succession.own
+        let other = peers[slot].fitness
         let reason =
             isForDisk
             ? "a write to disk takes \(own.writeTime / 1_000_000) ms here and \(other.writeTime / 1_000_000) ms there"

@@ -46,7 +46,10 @@ package struct DiskRoom: Hashable, Sendable {
 
     mutating func retry(with write: WriteID) { retried = write }
 
-    mutating func recover() { (isFull, retried) = (false, nil) }
+    mutating func recover() {
+        isFull = false
+        retried = nil
+    }
 }
 
 extension RaftEngine {

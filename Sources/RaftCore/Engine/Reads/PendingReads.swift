@@ -101,7 +101,11 @@ struct PendingReads: Hashable, Sendable {
 
     /// Removes all reads, and returns their origins.
     mutating func takeAll() -> [ReadAsker] {
-        defer { (held, unconfirmed, confirmed) = ([], [], []) }
+        defer {
+            held = []
+            unconfirmed = []
+            confirmed = []
+        }
         return held.map(\.asker) + (unconfirmed + confirmed).map(\.asker)
     }
 }

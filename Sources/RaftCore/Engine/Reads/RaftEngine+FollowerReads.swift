@@ -62,7 +62,11 @@ struct FollowerReads: Hashable, Sendable {
 
     /// Removes and returns the reads that the leader has not answered.
     mutating func takeUnanswered() -> [Read] {
-        defer { (asked, waiting, isAsking) = ([], [], false) }
+        defer {
+            asked = []
+            waiting = []
+            isAsking = false
+        }
         return asked + waiting
     }
 

@@ -9,7 +9,8 @@ extension RaftEngine {
     var endOfLease: Instant {
         guard role == .leader, isServing, options.leaseDrift < 100, !hasHandedOver else { return .origin }
         // Copied once, because the search reads each peer several times.
-        let (peers, own) = (progress, ownSlot)
+        let peers = progress
+        let own = ownSlot
         let promised = quorum.greatestReached(lowest: Instant.origin) { slot in
             slot == own ? .distantFuture : peers[slot].promiseEnd
         }

@@ -156,7 +156,10 @@ package struct Progress: Hashable, Sendable {
     }
 
     /// Begins to send several requests at a time, because the probe has matched.
-    mutating func endProbe() { (isProbing, mode) = (false, .replicate) }
+    mutating func endProbe() {
+        isProbing = false
+        mode = .replicate
+    }
 
     /// Raises `matchIndex` to `index`, which must be higher.
     mutating func acknowledge(through index: LogIndex) {

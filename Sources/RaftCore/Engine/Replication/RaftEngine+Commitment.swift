@@ -100,7 +100,8 @@ extension RaftEngine {
     private var indexOnQuorum: LogIndex {
         let written = log.flushed
         // Copied once, because the search reads each peer several times.
-        let (peers, own) = (progress, ownSlot)
+        let peers = progress
+        let own = ownSlot
         return quorum.greatestReached(lowest: LogIndex.zero) { slot in
             if slot == own { return written }
             return peers[slot].isSuspect ? .zero : peers[slot].matchIndex

@@ -22,7 +22,10 @@ struct Following: Hashable, Sendable {
     mutating func truncate(after index: LogIndex) { verified = min(verified, index) }
 
     /// Records that a snapshot has replaced the log, and with it the entries that were to be acknowledged.
-    mutating func reset(to index: LogIndex) { (verified, appendReply) = (index, nil) }
+    mutating func reset(to index: LogIndex) {
+        verified = index
+        appendReply = nil
+    }
 
     mutating func oweReply(to request: AppendEntries) {
         appendReply = Reply(stream: request.stream, number: request.sequence)

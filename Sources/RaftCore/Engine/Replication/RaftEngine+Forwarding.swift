@@ -27,7 +27,9 @@ struct ForwardingPermit: Sendable {
     mutating func note(_ heartbeat: Heartbeat, at now: Instant, afterSilence span: UInt64) {
         if obstacle == nil || term != heartbeat.term || now - last > span { first = now }
         isQuorumShort = heartbeat.obstacle == .quorumShort
-        (term, obstacle, last) = (heartbeat.term, isQuorumShort ? nil : heartbeat.obstacle, now)
+        term = heartbeat.term
+        obstacle = isQuorumShort ? nil : heartbeat.obstacle
+        last = now
     }
 }
 

@@ -66,7 +66,9 @@ extension RaftEngine {
         guard var snapshot = snapshots.newest, snapshot.size > 0, appliedIndex >= snapshot.last.index,
             snapshots.taking == nil, snapshots.installing == nil, snapshots.naming == nil
         else { return }
-        (snapshot.size, snapshot.checksum, snapshot.isInState) = (0, 0, true)
+        snapshot.size = 0
+        snapshot.checksum = 0
+        snapshot.isInState = true
         order(snapshot, bytes: snapshots.bytesAtLast)
     }
 }

@@ -23,11 +23,17 @@ package struct SnapshotTransfer: Hashable, Sendable {
     /// complete.
     mutating func resume(at offset: UInt64) -> Bool {
         if !isAccepted || offset < acknowledged {
-            (isAccepted, acknowledged, sent, rewoundAt) = (true, offset, offset, nil)
+            isAccepted = true
+            acknowledged = offset
+            sent = offset
+            rewoundAt = nil
         } else if offset > acknowledged {
-            (acknowledged, sent, rewoundAt) = (offset, max(sent, offset), nil)
+            acknowledged = offset
+            sent = max(sent, offset)
+            rewoundAt = nil
         } else if offset < sent, rewoundAt != offset {
-            (sent, rewoundAt) = (offset, offset)
+            sent = offset
+            rewoundAt = offset
         } else {
             return offset >= snapshot.size
         }

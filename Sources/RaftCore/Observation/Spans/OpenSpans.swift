@@ -165,8 +165,19 @@ final class OpenSpans {
             + votes.map(\.span) + answers + changes.map(\.span) + outgoing.map(\.span)
             + [election, snapshot?.span, incoming?.span].compactMap { $0 }
         for span in open { tracer.fail(span, because: reason) }
-        (entries, persists, commits, applies, sent) = ([], [], [], [], [])
-        (confirms, votes, answers, changes, outgoing) = ([], [], [], [], [])
-        (election, snapshot, incoming, offered) = (nil, nil, nil, nil)
+        entries = []
+        persists = []
+        commits = []
+        applies = []
+        sent = []
+        confirms = []
+        votes = []
+        answers = []
+        changes = []
+        outgoing = []
+        election = nil
+        snapshot = nil
+        incoming = nil
+        offered = nil
     }
 }

@@ -57,7 +57,8 @@ struct PublishedMetrics {
         let handler: any CounterHandler
         var last: UInt64 = 0
         if case .counter(let known, let told)? = instruments[key] {
-            (handler, last) = (known, told)
+            handler = known
+            last = told
         } else {
             handler = factory.makeCounter(label: name, dimensions: dimensions + labels)
         }
@@ -72,7 +73,8 @@ struct PublishedMetrics {
         let handler: any FloatingPointCounterHandler
         var last: UInt64 = 0
         if case .sum(let known, let told)? = instruments[key] {
-            (handler, last) = (known, told)
+            handler = known
+            last = told
         } else {
             handler = factory.makeFloatingPointCounter(label: name, dimensions: dimensions + labels)
         }

@@ -57,7 +57,8 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             return (try? Machine.encodeQuery(query, into: &bytes)).map { bytes }
         }
         difference = { one, other in
-            let (first, second) = (state(one), state(other))
+            let first = state(one)
+            let second = state(other)
             return first == second ? nil : "\(first) and \(second)"
         }
     }

@@ -107,19 +107,22 @@ extension StateMachineTrial {
     private func compare(
         _ restored: Machine, with original: Machine, after commands: ArraySlice<Machine.Command>, _ name: String
     ) throws {
-        var (restored, original) = (restored, original)
+        var restored = restored
+        var original = original
         func compareStates(_ when: String) throws {
             if let difference = suite.difference(original, restored) {
                 throw failure("\(name) differs from the original \(when): \(difference)")
             }
-            let (one, other) = (try view(of: original).bytes(), try view(of: restored).bytes())
+            let one = try view(of: original).bytes()
+            let other = try view(of: restored).bytes()
             guard one == other else {
                 throw failure("\(name) has a different snapshot from the original \(when), \(place(other, one))")
             }
         }
         try compareStates("at once")
         for command in commands {
-            let (one, other) = (try apply(command, to: &original), try apply(command, to: &restored))
+            let one = try apply(command, to: &original)
+            let other = try apply(command, to: &restored)
             guard Machine.areEqual(one, other) else {
                 throw failure("\(name) gave \(other) for \(command); the original gave \(one)")
             }

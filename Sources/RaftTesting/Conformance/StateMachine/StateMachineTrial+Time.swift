@@ -64,7 +64,8 @@ extension StateMachineTrial {
             guard !earlier.isEmpty, machine.nextTimer.map({ $0.deadline > step.entry.time }) ?? true else { continue }
             let next = EntryPosition(index: step.entry.index.next, time: step.entry.time, version: Machine.version)
             let late = Step(entry: next, command: earlier[random.index(below: earlier.count)], isTimer: true)
-            var (with, without) = (machine, machine)
+            var with = machine
+            var without = machine
             try apply(late, to: &with)
             without.advance(to: next)
             if let difference = suite.difference(without, with) {
@@ -77,7 +78,8 @@ extension StateMachineTrial {
 
     mutating func equalTimers() throws {
         let steps = try timedHistory()
-        var (one, other) = (suite.make(), suite.make())
+        var one = suite.make()
+        var other = suite.make()
         for (position, step) in steps.enumerated() {
             let outcomes = (try apply(step, to: &one), try apply(step, to: &other))
             if position % 50 == 25, let view = try other.snapshot() {

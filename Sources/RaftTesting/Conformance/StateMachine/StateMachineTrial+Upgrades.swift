@@ -52,7 +52,8 @@ extension StateMachineTrial {
             _ = try new.outcome(of: command.bytes, in: version)
         }
         // Each release is restored from the other's snapshot.
-        let (oldBody, newBody) = (try body(of: old, in: version), try body(of: new, in: version))
+        let oldBody = try body(of: old, in: version)
+        let newBody = try body(of: new, in: version)
         var oldCopy = former.make()
         var newCopy = suite.makeFirst()
         do {

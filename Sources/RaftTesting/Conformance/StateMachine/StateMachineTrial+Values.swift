@@ -43,7 +43,8 @@ extension StateMachineTrial {
             _ = try apply(command, to: &other)
             guard position % 10 == 9 || position == all.count - 1 else { continue }
             for query in queries {
-                let (first, second) = (answer(to: query, from: one), answer(to: query, from: other))
+                let first = answer(to: query, from: one)
+                let second = answer(to: query, from: other)
                 guard first != second else { continue }
                 throw failure(
                     "\(text(of: query)) gave \(text(of: first)) on one state machine and \(text(of: second)) on another"
@@ -74,7 +75,8 @@ extension StateMachineTrial {
         var logged = suite.make()
         for command in loggedCommands() {
             let decoded = try Machine.encoded(command).withUnsafeBytes { try Machine.decodeCommand($0) }
-            let (one, other) = (try apply(command, to: &direct), try apply(decoded, to: &logged))
+            let one = try apply(command, to: &direct)
+            let other = try apply(decoded, to: &logged)
             guard Machine.areEqual(one, other) else {
                 throw failure("\(command) gave \(one), and \(other) after it was encoded and decoded")
             }
@@ -131,7 +133,8 @@ extension StateMachineTrial {
             }
             plain.advance(to: entry)
             skipping.advance(to: entry)
-            let (one, other) = (try apply(command, to: &plain), try apply(command, to: &skipping))
+            let one = try apply(command, to: &plain)
+            let other = try apply(command, to: &skipping)
             guard Machine.areEqual(one, other) else {
                 throw failure("\(command) gave \(one), and \(other) with an entry without a command before it")
             }
@@ -152,7 +155,8 @@ extension StateMachineTrial {
                         "the same query got a different answer the second time, before command \(position + 1)")
                 }
             }
-            let (one, other) = (try apply(command, to: &asked), try apply(command, to: &silent))
+            let one = try apply(command, to: &asked)
+            let other = try apply(command, to: &silent)
             guard Machine.areEqual(one, other) else {
                 throw failure("\(command) gave \(one), and \(other) on a state machine that was not queried before")
             }

@@ -39,7 +39,9 @@ extension StoredMachineTrial {
         let snapshot = try snapshot(at: end / 2)
         let replica = try open()
         let allowed = expected.map(\.reads)
-        let (isDone, rounds, problem) = (Shared(false), Shared(0), Shared<String?>(nil))
+        let isDone = Shared(false)
+        let rounds = Shared(0)
+        let problem = Shared<String?>(nil)
         log.add("begin to read on another thread")
         let reader = WorkerThread { [suite, machine = replica.machine] in
             while !isDone.value {
@@ -110,7 +112,8 @@ extension StoredMachineTrial {
     private func holdReader(
         of replica: StoredReplica<Machine>, mayWait: Bool = false, during work: () throws -> Void
     ) throws -> ReadResult {
-        let (hasBegun, isDone) = (Shared(false), Shared(false))
+        let hasBegun = Shared(false)
+        let isDone = Shared(false)
         let last = Shared(ReadResult { throw ErrorText("no reader was opened") })
         log.add("open a reader on another thread")
         let reader = WorkerThread { [suite, machine = replica.machine] in

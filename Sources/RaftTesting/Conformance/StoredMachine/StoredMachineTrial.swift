@@ -27,7 +27,9 @@ final class StoredMachineTrial<Machine: StoredStateMachine>: CodecTrial {
     init(
         _ suite: StoredMachineConformance<Machine>, _ property: ConformanceProperty, positions: [Int], log: TrialLog
     ) throws {
-        (self.suite, self.property, self.log) = (suite, property, log)
+        self.suite = suite
+        self.property = property
+        self.log = log
         var random = SeededRandom(seed: suite.options.seed)
         let all = (0..<suite.options.commands).map { _ in suite.command(&random) }
         commands = positions.map { all[$0] }.filter { (try? Machine.encoded($0)) != nil }

@@ -29,7 +29,8 @@ final class StoredReplica<Machine: StoredStateMachine> {
 
     /// Opens `machine`, or else a state machine that the suite makes for `directory`.
     init(_ trial: StoredMachineTrial<Machine>, in directory: String, _ machine: Machine? = nil) throws {
-        (self.trial, self.directory) = (trial, directory)
+        self.trial = trial
+        self.directory = directory
         do {
             self.machine = try machine ?? trial.suite.make(directory)
         } catch {
@@ -92,7 +93,8 @@ final class StoredReplica<Machine: StoredStateMachine> {
     /// After `TransactionLost` it commits the entries before that command, as a node does.
     func apply(through position: Int) throws {
         while applied < position {
-            let (before, entry) = (applied, trial.entries[applied])
+            let before = applied
+            let entry = trial.entries[applied]
             do {
                 guard let outcome = try apply(entry), let expected = entry.outcome else { continue }
                 guard Machine.areEqual(outcome, expected) else {
@@ -113,7 +115,8 @@ final class StoredReplica<Machine: StoredStateMachine> {
         for change in changes { next[change.key] = change.value.isEmpty ? nil : change.value }
         attempts.append((applied, next))
         try call("commit") { try machine.commit(changes) }
-        (records, committed) = (next, applied)
+        records = next
+        committed = applied
     }
 
     /// Applies the entries up to a position as one batch.
@@ -175,7 +178,8 @@ final class StoredReplica<Machine: StoredStateMachine> {
     {
         let fault = limit.map { ", which cannot be read from byte \($0) of \(snapshot.bytes.count) on" } ?? ""
         trial.log.add("install the snapshot of entry \(snapshot.position)\(fault)")
-        let (bytes, version) = (snapshot.bytes, trial.version(at: snapshot.position))
+        let bytes = snapshot.bytes
+        let version = trial.version(at: snapshot.position)
         var offset = 0
         let source = SnapshotSource(count: UInt64(bytes.count), version: version) { count in
             if offset == limit { throw StorageError(.damaged, "the snapshot has a wrong checksum") }
@@ -192,7 +196,8 @@ final class StoredReplica<Machine: StoredStateMachine> {
         guard source.remaining == 0 else {
             throw trial.failure("`install` returned without the last \(source.remaining) bytes of the snapshot")
         }
-        (records, committed) = (next, snapshot.position)
+        records = next
+        committed = snapshot.position
     }
 
     // MARK: Comparing

@@ -25,9 +25,11 @@ struct ReadResult: Equatable, Sendable, CustomStringConvertible {
     init(_ read: () throws -> (value: any Equatable & Sendable, shown: any Sendable)) {
         do {
             let result = try read()
-            (value, shown) = (result.value, result.shown)
+            value = result.value
+            shown = result.shown
         } catch {
-            (value, shown) = (nil, "the error “\(error)”")
+            value = nil
+            shown = "the error “\(error)”"
         }
     }
 

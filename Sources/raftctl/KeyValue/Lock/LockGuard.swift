@@ -67,7 +67,10 @@ struct LockGuard {
         guard arguments.count > 4, arguments[0] == Self.name, let socket = CInt(arguments[1]),
             let group = pid_t(arguments[2]), let grace = Int64(arguments[3])
         else { return nil }
-        (self.socket, self.group, self.grace, command) = (socket, group, grace, Array(arguments[4...]))
+        self.socket = socket
+        self.group = group
+        self.grace = grace
+        command = Array(arguments[4...])
     }
 
     private var now: Int64 { Int64(clamping: MonotonicClock.nanoseconds()) }
