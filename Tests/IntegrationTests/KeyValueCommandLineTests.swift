@@ -103,7 +103,7 @@ extension RealProcesses {
         @Test("The examples of the guide work")
         func guide() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
-            let guide = contents(of: packageDirectory + "/Sources/RaftDaemon/Documentation.docc/Keys.md")
+            let guide = contents(of: packageDirectory + "/Plugins/KeyValue/Documentation.docc/UsingTheStore.md")
             let blocks = guide.components(separatedBy: "```sh\n").dropFirst().map {
                 $0.components(separatedBy: "```")[0]
             }

@@ -4,7 +4,7 @@ import TestHelpers
 import Testing
 
 /// Users search `Troubleshooting.md` for the words of a message, so it must quote the messages that the programs print.
-@Suite("The page When something goes wrong")
+@Suite("The guide Troubleshooting")
 struct TroubleshootingTests {
     private static let page = "Sources/RaftDaemon/Documentation.docc/Troubleshooting.md"
 

@@ -135,7 +135,7 @@ struct SpanRecorderTests {
         let root = String(#filePath.dropLast("Tests/RaftTracingTests/SpanRecorderTests.swift".count))
         let source = try String(contentsOfFile: root + "Sources/RaftTracing/Spans/SpanName.swift", encoding: .utf8)
         #expect(source.matches(of: /package static let \w+ = SpanName\(/).count == SpanName.all.count)
-        try GeneratedText(section: "spans", of: "Sources/RaftTracing/Documentation.docc/Tracing.md")
+        try GeneratedText(section: "spans", of: "Sources/RaftTracing/Documentation.docc/Events.md")
             .expect(SpanName.markdown)
     }
 }

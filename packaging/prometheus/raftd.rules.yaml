@@ -89,14 +89,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The state machine of {{ $labels.instance }} has halted"
-          description: raftctl status has the reason. See the guide Emergencies.
+          description: raftctl status has the reason. See the guide Troubleshooting.
 
       - alert: RaftStateDiffers
         expr: raft_state_differs == 1
         labels: { severity: critical }
         annotations:
           summary: "The state of {{ $labels.instance }} differs from that of other members"
-          description: Run raftctl verify, and see the guide Emergencies.
+          description: Run raftctl verify, and see the guide Troubleshooting.
 
       - alert: RaftCertificateExpires
         expr: raft_certificate_expiry_seconds < 14 * 86400

@@ -123,7 +123,7 @@ extension Diagnosis {
         if report.stateDiffers, report.refusalDifference == nil {
             add(
                 .stateDiffers, .critical, saying: "the state of node \(id) differs from that of other members",
-                advice: "see “States that differ” in the guide “Emergencies”; a new comparison prints the steps",
+                advice: "see “States that differ” in the guide “Troubleshooting”; a new comparison prints the steps",
                 run: "raftctl verify")
         }
         // A learner that is behind delays no write.
@@ -175,7 +175,7 @@ extension Diagnosis {
                     message: "node \(first.refusedBy) has refused the command of entry \(first.index), and node "
                         + "\(first.appliedBy) has applied it, so their states may differ",
                     advice: "stop an upgrade that is under way, and see “States that differ” in the guide "
-                        + "“Emergencies”; a comparison that finds equal states ends this alarm",
+                        + "“Troubleshooting”; a comparison that finds equal states ends this alarm",
                     command: "raftctl verify"))
         }
         if status.role == .leader, let problem = Problem.version(status) {
@@ -230,7 +230,7 @@ extension Diagnosis.Problem {
         let advice =
             "ask another member first, because this node may only be cut off. Then start the missing nodes; waiting "
             + "loses no write. Only if they are lost for ever, follow “When the quorum is lost” in the guide "
-            + "“Emergencies”. "
+            + "“Troubleshooting”. "
         let recover = "raftd recover --config FILE" + survivors.map { " --survivor \($0)" }.joined()
         let (step, command) =
             survivors.isEmpty

@@ -60,7 +60,7 @@ struct PeerDirectory {
             return
                 "\(needed) of \(half.count) voters are needed; \(nodes) not been heard from for "
                 + "\(shortest / 1_000_000_000) s: start the nodes that are down, or see “When the quorum is lost” in "
-                + "the guide “Emergencies”"
+                + "the guide “Troubleshooting”"
         }
         return nil
     }

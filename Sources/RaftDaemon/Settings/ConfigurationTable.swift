@@ -94,7 +94,7 @@ package struct ConfigurationTable: Sendable {
         return names
     }
 
-    /// The table in Markdown, for the guide for operators.
+    /// The table in Markdown, for the page Settings.
     package var markdown: String {
         var lines = ["| key | accepted | default | meaning |", "|---|---|---|---|"]
         for key in keys {

@@ -100,7 +100,7 @@ extension StateComparison {
                 hasDifferentReleases ? "One of the releases may be faulty" : "No state has a majority of the voters"
             return text + """
                 \(doubt), so any state may be the right one. Replace none yet.
-                See “States that differ” in the guide “Emergencies”.
+                See “States that differ” in the guide “Troubleshooting”.
 
                 """
         }

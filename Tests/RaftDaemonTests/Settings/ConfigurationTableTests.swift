@@ -36,15 +36,15 @@ struct ConfigurationTableTests {
         }
     }
 
-    @Test("The operator's guide has the current table")
+    @Test("The page Settings has the current table")
     func guide() throws {
-        try GeneratedText(section: "keys", of: "Sources/RaftDaemon/Documentation.docc/Operating.md")
+        try GeneratedText(section: "keys", of: "Sources/RaftDaemon/Documentation.docc/Settings.md")
             .expect(try builtins().table.markdown)
     }
 
-    @Test("The operator's guide says who can connect to each socket, and what that allows")
+    @Test("The page Settings says who can connect to each socket, and what that allows")
     func sockets() throws {
-        let path = packageDirectory + "/Sources/RaftDaemon/Documentation.docc/Operating.md"
+        let path = packageDirectory + "/Sources/RaftDaemon/Documentation.docc/Settings.md"
         let guide = String(decoding: try Data(contentsOf: URL(filePath: path)), as: UTF8.self)
         let section = try #require(guide.split(separator: "\n### ").first { $0.hasPrefix("Who can reach a node") })
         let rows = section.split(separator: "\n").filter { $0.hasPrefix("|") }

@@ -5,9 +5,9 @@ import Synchronization
 import TestHelpers
 import Testing
 
-/// The guide "Watching a node".
-@Suite("The article about watching", .timeLimit(.minutes(2)))
-struct WatchingArticleTests {
+/// The guide "Status and leadership".
+@Suite("The article about status and leadership", .timeLimit(.minutes(2)))
+struct StatusArticleTests {
     /// A scheduler as a user's program could have it.
     final class Scheduler: Sendable {
         let calls = Mutex<[String]>([])
@@ -67,8 +67,8 @@ struct WatchingArticleTests {
         #expect(scheduler.calls.withLock { !$0.isEmpty })
         #expect(router.members.withLock { $0 == [4] })
 
-        let article = try Article("Sources/RaftCore/Documentation.docc/Watching.md")
-        let source = try Article("Tests/RaftTestingTests/WatchingArticleTests.swift")
+        let article = try Article("Sources/RaftCore/Documentation.docc/StatusAndLeadership.md")
+        let source = try Article("Tests/RaftTestingTests/StatusArticleTests.swift")
         #expect(article.examples.count == 3)
         for example in article.examples {
             #expect(source.holds(example), "not compiled as it stands:\n\(example)")

@@ -6,9 +6,9 @@ import ServiceLifecycle
 import TestHelpers
 import Testing
 
-/// Every Swift example of the plugin's README stands in this file, and runs.
-@Suite("The README of the key-value store", .timeLimit(.minutes(1)))
-struct KeyValueReadmeTests {
+/// Every Swift example of the guide "Using the key-value store" stands in this file, and runs.
+@Suite("The guide to the key-value store", .timeLimit(.minutes(1)))
+struct KeyValueGuideTests {
     let cluster = TestCluster(KeyValueMachine())
     var store: KeyValueStore { KeyValueStore(cluster, clock: cluster.clock) }
     /// The calls of the functions that the examples leave to the reader.
@@ -25,8 +25,8 @@ struct KeyValueReadmeTests {
 
     @Test("Each example is compiled as it stands")
     func compiled() throws {
-        let source = try Article("Tests/RaftKeyValueTests/Store/KeyValueReadmeTests.swift")
-        let examples = try Article("Plugins/KeyValue/README.md").examples
+        let source = try Article("Tests/RaftKeyValueTests/Store/KeyValueGuideTests.swift")
+        let examples = try Article("Plugins/KeyValue/Documentation.docc/UsingTheStore.md").examples
         #expect(examples.count == 18)
         for example in examples { #expect(source.holds(example), "not compiled as it stands:\n\(example)") }
     }
