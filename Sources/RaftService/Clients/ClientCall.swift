@@ -10,7 +10,7 @@ import RaftTracing
 /// connection, they use only constants of the connection and of its hub, which are `Sendable`. Only the event loop uses
 /// `opener` and `slowTime`.
 final class ClientCall: @unchecked Sendable {
-    let connection: ClientConnection
+    let connection: ServerConnection
     /// The number that the client gave to the request.
     let id: UInt64
     /// The share of `ClientLimits.maximumInFlight` that the request uses.
@@ -33,7 +33,7 @@ final class ClientCall: @unchecked Sendable {
     @exclusivity(unchecked) var slowTime: Duration?
 
     /// - Parameter bytes: The size of the request's frame.
-    init(_ request: ClientRequest, id: UInt64, bytes: Int, on connection: ClientConnection) {
+    init(_ request: ClientRequest, id: UInt64, bytes: Int, on connection: ServerConnection) {
         self.connection = connection
         self.id = id
         self.bytes = bytes + request.kind.overhead

@@ -23,7 +23,7 @@ final class ClientConnections {
     /// Returns why the owner of a certificate may not be a client, or nil.
     let objection: @Sendable (CertifiedIdentity) -> String?
 
-    // Each request uses these variables. As in `ClientConnection`, exclusivity needs no check at run time.
+    // Each request uses these variables. As in `ServerConnection`, exclusivity needs no check at run time.
 
     /// The current limits. A connection keeps some of the values that applied when it was accepted.
     @exclusivity(unchecked) var limits: ClientLimits
@@ -38,14 +38,14 @@ final class ClientConnections {
     var openings = SessionOpenings()
     /// The trace levels before clients changed them, and the timer that restores them.
     var formerLevels: (levels: [(module: String, level: TraceLevel)], end: Scheduled<Void>)?
-    private var sessions: [ObjectIdentifier: ClientConnection] = [:]
+    private var sessions: [ObjectIdentifier: ServerConnection] = [:]
     /// The connections whose clients sent a hello and were accepted.
     private var clients: Set<ObjectIdentifier> = []
     /// The connections of operators that were accepted beyond the limit.
     private var operators: Set<ObjectIdentifier> = []
     private static let maximumOperators = 4
     /// The connections that have something to write at the end of this tick.
-    private var dirty: [ClientConnection] = []
+    private var dirty: [ServerConnection] = []
     private var drained: EventLoopPromise<Void>?
     private var drainDeadline: Scheduled<Void>?
     private var refusals = RefusalLimit()
@@ -97,18 +97,18 @@ final class ClientConnections {
         // Each connection keeps a buffer as large as its largest read.
         let allocator = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: 32 << 10)
         channel.setOption(.recvAllocator, value: allocator).whenFailure { _ in }
-        try add(ClientConnection(hub: self, address: "\(address)"), to: channel)
+        try add(ServerConnection(hub: self, address: "\(address)"), to: channel)
     }
 
     /// Handles an active channel over which another member relays requests. The transport limits their number.
     func acceptedRelay(_ channel: any Channel, of member: NodeIdentity, at address: String) throws {
         let owner = CertifiedIdentity.member(member.member.id, cluster: member.clusterName)
-        let session = ClientConnection(hub: self, address: address, member: owner)
+        let session = ServerConnection(hub: self, address: address, member: owner)
         try add(session, to: channel)
         session.channelActive(context: try channel.pipeline.syncOperations.context(handler: session))
     }
 
-    private func add(_ session: ClientConnection, to channel: any Channel) throws {
+    private func add(_ session: ServerConnection, to channel: any Channel) throws {
         sessions[ObjectIdentifier(session)] = session
         tally.connected()
         do {
@@ -121,7 +121,7 @@ final class ClientConnections {
 
     /// Gives a place to a client that sent its hello.
     /// - Throws: `Goodbye` if the limit of connections is reached.
-    func admit(_ session: ClientConnection, _ hello: ClientHello) throws(Goodbye) {
+    func admit(_ session: ServerConnection, _ hello: ClientHello) throws(Goodbye) {
         if session.isFromMember { return }
         let isOperator = hello.isOperator && (session.owner?.role ?? .operate) == .operate
         if clients.count < limits.maximumConnections {
@@ -133,7 +133,7 @@ final class ClientConnections {
         }
     }
 
-    func greeted(_ session: ClientConnection) {
+    func greeted(_ session: ServerConnection) {
         tracer.debug(.clientConnected, "a client connected", fields: [.address(session.address)])
     }
 
@@ -145,18 +145,18 @@ final class ClientConnections {
             fields: [.address(address), .reason(reason)] + (untold > 0 ? [.count(untold)] : []))
     }
 
-    func ended(_ session: ClientConnection) {
+    func ended(_ session: ServerConnection) {
         forget(session)
         if sessions.isEmpty { finishDraining() }
     }
 
     /// Removes a connection that is being closed, so that its place is free.
-    func leaves(_ session: ClientConnection) {
+    func leaves(_ session: ServerConnection) {
         clients.remove(ObjectIdentifier(session))
         operators.remove(ObjectIdentifier(session))
     }
 
-    private func forget(_ session: ClientConnection) {
+    private func forget(_ session: ServerConnection) {
         leaves(session)
         if sessions.removeValue(forKey: ObjectIdentifier(session)) != nil { tally.disconnected() }
     }
@@ -164,7 +164,7 @@ final class ClientConnections {
     // MARK: Writing
 
     /// Schedules a write for `session` at the end of this tick, together with all others of the tick.
-    func markDirty(_ session: ClientConnection) {
+    func markDirty(_ session: ServerConnection) {
         dirty.append(session)
         if dirty.count == 1 { eventLoop.assumeIsolated().execute { [self] in flush() } }
     }

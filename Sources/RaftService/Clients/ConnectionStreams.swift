@@ -28,7 +28,7 @@ final class ConnectionStreams {
     private static let stall = TimeAmount.seconds(1)
     private static let shortestProgressInterval = TimeAmount.milliseconds(100)
 
-    private let connection: ClientConnection
+    private let connection: ServerConnection
     private let hub: ClientConnections
     private let unsent: UnreadAnswers
     private var entries: [UInt64: Entry] = [:]
@@ -47,7 +47,7 @@ final class ConnectionStreams {
     /// The streams whose last cursor the connection waits for; nil until it is about to end.
     private var ending: Set<UInt64>?
 
-    init(on connection: ClientConnection) {
+    init(on connection: ServerConnection) {
         self.connection = connection
         hub = connection.hub
         unsent = UnreadAnswers(limit: Self.unsentLimit, all: hub.unsentParts)

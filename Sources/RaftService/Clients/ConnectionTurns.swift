@@ -11,9 +11,9 @@ final class ConnectionTurns {
     static let stepsInTurn = 16
 
     private let eventLoop: any EventLoop
-    // Each request uses these. As in `ClientConnection`, exclusivity needs no check at run time.
+    // Each request uses these. As in `ServerConnection`, exclusivity needs no check at run time.
     @exclusivity(unchecked) private var budget: TimeBudget
-    @exclusivity(unchecked) private var waiting: Deque<ClientConnection> = []
+    @exclusivity(unchecked) private var waiting: Deque<ServerConnection> = []
     private var isScheduled = false
 
     init(on eventLoop: any EventLoop, longestTurn: Duration) {
@@ -35,7 +35,7 @@ final class ConnectionTurns {
     }
 
     /// Has `takeTurn` of a connection called, after the driver and the other waiting connections have had theirs.
-    func wait(_ connection: ClientConnection) {
+    func wait(_ connection: ServerConnection) {
         waiting.append(connection)
         if !isScheduled { pause() }
     }

@@ -4,7 +4,7 @@ import RaftMembership
 import RaftNetwork
 
 // Passes each request to the service that answers it.
-extension ClientConnection {
+extension ServerConnection {
     /// - Parameter bytes: The size of the request's frame.
     func handle(_ request: ClientRequest, _ id: UInt64, bytes: Int) {
         let call = ClientCall(request, id: id, bytes: bytes, on: self)

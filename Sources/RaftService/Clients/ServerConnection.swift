@@ -12,7 +12,7 @@ import RaftTransportUnix
 /// Answers are collected and written once per tick of the loop.
 ///
 /// Timers hold the connection until they fire or it has ended. A weak reference would make each later retain slower.
-final class ClientConnection: ChannelDuplexHandler, FrameConnection {
+final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
 
