@@ -182,20 +182,3 @@ package final class ChannelTransport: Transport {
         }
     }
 }
-
-extension Channel {
-    /// Closes this channel and waits until its handlers are done.
-    func closeCompletely() async {
-        close(promise: nil)
-        // Never fails.
-        try? await closeFuture.get()
-    }
-}
-
-extension RaftAddress {
-    /// Returns this address with the port on which `channel` listens: for port 0 the system chooses one.
-    func bound(by channel: any Channel) -> RaftAddress {
-        guard let port = channel.localAddress?.port.flatMap(UInt16.init(exactly:)) else { return self }
-        return with(port: port)
-    }
-}

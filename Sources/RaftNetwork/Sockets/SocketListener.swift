@@ -191,3 +191,20 @@ package struct ListeningSocket: Sendable {
     /// Stops listening and removes the socket file. Accepted connections stay open. Idempotent.
     package func close() async { await channel.closeCompletely() }
 }
+
+extension Channel {
+    /// Closes this channel and waits until its handlers are done.
+    package func closeCompletely() async {
+        close(promise: nil)
+        // Never fails.
+        try? await closeFuture.get()
+    }
+}
+
+extension RaftAddress {
+    /// Returns this address with the port on which `channel` listens: for port 0 the system chooses one.
+    package func bound(by channel: any Channel) -> RaftAddress {
+        guard let port = channel.localAddress?.port.flatMap(UInt16.init(exactly:)) else { return self }
+        return with(port: port)
+    }
+}
