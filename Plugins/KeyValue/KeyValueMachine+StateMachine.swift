@@ -21,13 +21,12 @@ extension KeyValueMachine: StateMachine {
         return nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds)
     }
 
-    /// The next ``KeyValueCommand/tick``: when a lease or a restore ends, history is too old, or memory is to be freed.
+    /// The next ``KeyValueCommand/tick``: when a lease ends, history is too old, or memory is to be freed.
     public var nextTimer: CommandTimer<KeyValueCommand>? {
         let lease = state.leases.earliest?.deadline
         let history = retention.deadline
-        let restore = restoration.pending?.deadline
-        guard lease != nil || history != nil || restore != nil else { return nil }
-        return CommandTimer(at: .nanoseconds(min(lease ?? .max, history ?? .max, restore ?? .max)), .tick)
+        guard lease != nil || history != nil else { return nil }
+        return CommandTimer(at: .nanoseconds(min(lease ?? .max, history ?? .max)), .tick)
     }
 
     /// Takes the log's time from the next entry.
@@ -75,7 +74,6 @@ extension KeyValueMachine: StateMachine {
     /// that two restores of one backup differ. It stays below 10^14. The history is compacted there. So clients drop
     /// their caches, and tokens of locks do not repeat. Leases get their whole time to live at the next entry.
     public mutating func beginNewCluster(at wallClock: Duration) {
-        restoration = KeyValueRestoration()
         gateways = []
         restart(at: wallClock)
     }

@@ -6,7 +6,6 @@
 public struct KeyValueMachine: Sendable {
     var state = StoreState()
     var retention = Retention()
-    var restoration = KeyValueRestoration()
     /// The addresses that gateways have published, in the order of their nodes. A new cluster begins without any.
     public internal(set) var gateways: [GatewayAddresses] = []
     /// Whether all leases get their whole time to live at the next entry.
@@ -188,15 +187,6 @@ public struct KeyValueMachine: Sendable {
             // Before leases end, so that their revisions are not taken for old ones.
             retention.tick(&state, at: now)
             endDueLeases()
-            restoration.expire(at: now)
-        case .beginRestore(let id): return restoration.begin(id, at: now)
-        case .restore(let id, let chunk, let items, let leases):
-            return try restoration.add(items, leases: leases, chunk: chunk, of: id, sizeLimit: sizeLimit, at: now)
-        case .endRestore(let id, let chunks, let keys, let lowest, let wallClock):
-            let (output, restored) = restoration.end(id, chunks: chunks, keys: keys, before: count)
-            if let restored { replaceState(with: restored, at: wallClock, atLeast: lowest) }
-            return output
-        case .abandonRestore(let id): guard restoration.abandon(id) else { return .noRestoration }
         }
         return .done(revision: revision)
     }
@@ -222,16 +212,15 @@ public struct KeyValueMachine: Sendable {
 
     // MARK: Restoring
 
-    /// Makes this state the start of a new history, at least at the revision `lowest`.
-    mutating func restart(at wallClock: Duration = .zero, atLeast lowest: Revision = 0) {
+    /// Makes this state the start of a new history.
+    mutating func restart(at wallClock: Duration) {
         let clock = Self.clockRevision(at: wallClock)
         // Soon after a restore, the step leads beyond the clock, and alone would give two restores of one backup the
         // same revision. So the time since then counts too; only by half, so that the clock catches up.
         let elapsed = restartedAt > 0 ? max(0, clock - restartedAt) : 0
         let byClock = min(max(clock, revision + Self.restoreStep + elapsed / 2), Self.highestClockRevision)
-        let lowest = max(lowest, byClock)
         restartedAt = clock
-        state.keys.jump(to: max(revision + Self.restoreStep, min(lowest, KeySpace.highestRevision)))
+        state.keys.jump(to: max(revision + Self.restoreStep, byClock))
         // The lost history may have chosen numbers for leases whose holders still renew them.
         state.leases.chosen &+= revision &+ wallClock.clampedNanoseconds
         retention = Retention(limits: retention.limits)
@@ -242,16 +231,6 @@ public struct KeyValueMachine: Sendable {
     private static func clockRevision(at wallClock: Duration) -> Revision {
         let start = Duration.seconds(1_767_225_600)
         return min((max(wallClock, start) - start).clampedNanoseconds / 10_000, highestClockRevision)
-    }
-
-    private mutating func replaceState(with restored: StoreState, at wallClock: Duration, atLeast lowest: Revision) {
-        let revision = revision
-        let chosen = state.leases.chosen
-        state = restored
-        state.keys.jump(to: revision)
-        state.leases.chosen = chosen
-        restart(at: wallClock, atLeast: lowest)
-        renewLeases()
     }
 
     mutating func renewLeases() {

@@ -19,7 +19,7 @@ struct Raftctl: AsyncParsableCommand {
             QueryCommand.self, RunSQLCommand.self,
             MemberCommand.self, TransferLeaderCommand.self, RaiseVersionCommand.self, SwitchLibraryCommand.self,
             SnapshotCommand.self,
-            CompactCommand.self, BackupCommand.self, RestoreCommand.self, VerifyCommand.self, TraceCommand.self,
+            CompactCommand.self, BackupCommand.self, VerifyCommand.self, TraceCommand.self,
         ])
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

@@ -62,25 +62,5 @@ extension RealProcesses {
             try await expectRenewed(cluster, lease)
             #expect(try await token(cluster) > highest + 1_000_000_000)
         }
-
-        @Test("A restore into a running cluster ends its watches, and keeps keys with their leases (Q1)")
-        func runningCluster() async throws {
-            let (cluster, lease) = try await backedUp()
-            try await cluster.output(of: "put kept 2")
-            try await cluster.output(of: "lease revoke \(lease)")
-            let watch = try ChildProcess(
-                [programPath("raftctl"), "watch", "kept"] + cluster.endpoints(), output: cluster.path("watched"))
-            defer { watch.kill() }
-            try await waitUntil("the watch has begun") { contents(of: cluster.path("watched")) == "kept\t2\n" }
-            var highest = try await token(cluster)
-            for _ in 1...2 {
-                try await cluster.output(of: "restore \(cluster.path("backup"))")
-                try await expectRenewed(cluster, lease)
-                let next = try await token(cluster)
-                #expect(next > highest + 1_000_000_000)
-                highest = next
-            }
-            #expect(try await watch.waitForExit() == 4)
-        }
     }
 }

@@ -1,4 +1,3 @@
-import ArgumentParser
 import RaftCore
 import RaftKeyValue
 import RaftMembership
@@ -10,7 +9,6 @@ import Testing
 @testable import RaftClient
 @testable import RaftDaemon
 @testable import RaftService
-@testable import raftctl
 
 @Suite("A node gives backups", .timeLimit(.minutes(1)))
 struct NodeBackupTests {
@@ -158,46 +156,19 @@ struct NodeBackupTests {
         }
     }
 
-    @Test("A restore command with too many entries is refused before it is proposed (Q1)")
+    @Test("A command with too long a list is refused before it is proposed (C9)")
     func tooManyEntries() async throws {
         try await withNode { node, client, _ in
-            let entries = Array(repeating: KeyValueItem(key: [1]), count: KeyValueLimits.batchCount)
-            var command = try KeyValueCommand.restore(1, chunk: 0, items: entries).encoded()
+            let entries = Array(repeating: LeaseID(rawValue: 1), count: KeyValueLimits.batchCount)
+            var command = try KeyValueCommand.keepAlive(entries).encoded()
             // One entry more than the limit, as a faulty client could send it.
             let count = UInt32(entries.count + 1)
-            command.replaceSubrange(14..<18, with: (0..<4).map { UInt8(truncatingIfNeeded: count >> ($0 * 8)) })
-            command.insert(contentsOf: command[18..<57], at: 18)
+            command.replaceSubrange(2..<6, with: (0..<4).map { UInt8(truncatingIfNeeded: count >> ($0 * 8)) })
+            command += command.suffix(8)
             let last = await node.raft.status().lastIndex
             let error = await #expect(throws: RaftError.self) { try await client.propose(command) }
             #expect(error?.code == .refused && error?.outcome == .rejected, "\(error as Any)")
             #expect(await node.raft.status().lastIndex == last)
-        }
-    }
-
-    @Test("A backup of another cluster replaces this cluster's keys only if that was accepted (Q1)")
-    func foreign() async throws {
-        let temporary = try TemporaryDirectory()
-        let path = temporary.path + "/backup"
-        try await withNode { _, client, _ in _ = try await client.backup(to: try BackupFileWriter(to: path), taken: 1) }
-        try await withNode { _, client, directory in
-            try await put(client, 7)
-            func restore(_ options: String...) async throws {
-                let command = try Raftctl.parseAsRoot(
-                    ["restore", path, "--endpoint", "unix:\(directory)/c"] + options)
-                try await #require(command as? raftctl.RestoreCommand).run()
-            }
-            func keys() async throws -> [[UInt8]] {
-                let query = KeyValueQuery.range(RangeRequest(.all))
-                let answer = try await client.query(try query.encoded())
-                guard case .range(let page) = try answer.withUnsafeBytes({ try KeyValueAnswer(decoding: $0) })
-                else { return [] }
-                return page.items.map(\.key)
-            }
-            let refused = await #expect(throws: Failure.self) { try await restore() }
-            #expect(refused?.status == .refused && refused?.message.contains("--accept foreign") == true)
-            #expect(try await keys() == [[0, 1], [7, 1]])
-            try await restore("--accept", "foreign")
-            #expect(try await keys() == [[0, 1]])
         }
     }
 }

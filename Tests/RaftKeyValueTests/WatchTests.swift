@@ -111,13 +111,6 @@ struct WatchTests {
         #expect(part.answer == nil && part.next == created.next)
     }
 
-    @Test("A restore ends the watches of all keys as compacted")
-    func restore() async throws {
-        let watch = try await watch(WatchRequest(a))
-        _ = try await cluster.propose(batch: [.beginRestore(1), .endRestore(1, chunks: 0, keys: 0, revision: 1)])
-        #expect(await watch.compaction() == cluster.machine.revision)
-    }
-
     @Test("Updates are small and end with a revision, unless it is very large; each cursor goes on without a gap")
     func pages() throws {
         var machine = KeyValueMachine()

@@ -84,8 +84,15 @@ for value in second third; do
     check "the $value backup is taken" starts raftd-backup@1.service
 done
 check "the last two are left, and a file with another name" test "$(numbers) $(<$backups/by-hand.backup)" = "2 3 mine"
-ctl restore $backups/00000002-* >/dev/null
-check "the older one can be restored" test "$(ctl get key)" = second
+cat >/tmp/restored.yaml <<END
+node: { id: 1, data: /tmp/restored }
+transport: { listen: ["unix:/tmp/restored.sock"] }
+clients: { listen: ["unix:/tmp/restored.client.sock"] }
+END
+check "the older one can be restored" quietly $binaries/raftd restore --config /tmp/restored.yaml $backups/00000002-*
+$binaries/raftd run --config /tmp/restored.yaml 2>/dev/null &
+check "it has the older value" test "$(RAFTCTL_ENDPOINTS=unix:/tmp/restored.client.sock ctl get key)" = second
+kill $! && wait $!
 mv $backups/00000003-* "$(echo $backups/00000003-* | sed 's/-20/-29/')"
 starts raftd-backup@1.service && starts raftd-backup@1.service
 check "a backup with a time in the future goes in its turn" test "$(numbers)" = "4 5"

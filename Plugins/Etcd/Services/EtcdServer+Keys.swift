@@ -114,7 +114,7 @@ extension EtcdServer {
         case .success(.granted(let lease, let revision)):
             call.finish(
                 with: PBLeaseReply(lease.id, timeToLive: lease.timeToLive, header: node.header.at(revision)))
-        case .success(let output): call.finish(with: PBHeaderReply(node.header.at(output.revision ?? 0)))
+        case .success(let output): call.finish(with: PBHeaderReply(node.header.at(output.revision)))
         }
     }
 }

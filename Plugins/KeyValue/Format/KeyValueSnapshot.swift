@@ -12,35 +12,27 @@ import RaftCore
 /// | part | |
 /// |---|---|
 /// | version | 1 byte: `03` |
-/// | flags | 1 byte: 1 running restore, 2 completed restore, 4 renew leases, 8 sweep due, 16 restarted, 32 gateways |
+/// | flags | 1 byte: 1 renew leases, 2 sweep due, 4 restarted, 8 gateways |
 /// | limits | size, age of the history, size of the history |
 /// | sweep | its time, if one is due |
 /// | restart | the wall clock of the last restore or recovery as a revision, if there was one |
 /// | periods | their number; for each its first revision and its end |
-/// | state | see below |
-/// | running restore | its number, the next chunk (4 bytes), its deadline, and a state |
-/// | completed restore | its number, keys before, keys after |
-/// | gateways | the size of the rest (4 bytes), and a list of them as in the command `publish` |
-///
-/// | part of a state | |
-/// |---|---|
 /// | revisions | the present one, and the compacted one |
 /// | positions | the first change, the first one that counts for the size, and the next one |
 /// | leases | the number of chosen numbers, and of leases; for each its number, time to live and deadline |
 /// | keys | a ``Row`` with a ``KeyVersion`` for each key and tombstone, in order; then 5 bytes `00` |
 /// | history | a ``Row`` with a ``History/Change`` for each position |
+/// | gateways | the size of the rest (4 bytes), and a list of them as in the command `publish` |
 ///
 /// A large value follows its row: its length in 4 bytes, then its bytes.
 struct KeyValueSnapshot: SnapshotView {
     private struct Flags: OptionSet {
         let rawValue: UInt8
 
-        static var pendingRestore: Flags { Flags(rawValue: 1) }
-        static var endedRestore: Flags { Flags(rawValue: 2) }
-        static var renewsLeases: Flags { Flags(rawValue: 4) }
-        static var sweep: Flags { Flags(rawValue: 8) }
-        static var restarted: Flags { Flags(rawValue: 16) }
-        static var gateways: Flags { Flags(rawValue: 32) }
+        static var renewsLeases: Flags { Flags(rawValue: 1) }
+        static var sweep: Flags { Flags(rawValue: 2) }
+        static var restarted: Flags { Flags(rawValue: 4) }
+        static var gateways: Flags { Flags(rawValue: 8) }
     }
 
     let machine: KeyValueMachine
@@ -51,10 +43,7 @@ struct KeyValueSnapshot: SnapshotView {
 
     func write(to sink: SnapshotSink) throws {
         let retention = machine.retention
-        let restoration = machine.restoration
         var flags: Flags = machine.renewsLeases ? .renewsLeases : []
-        if restoration.pending != nil { flags.insert(.pendingRestore) }
-        if restoration.ended != nil { flags.insert(.endedRestore) }
         if retention.sweepAt != nil { flags.insert(.sweep) }
         if machine.restartedAt > 0 { flags.insert(.restarted) }
         if !machine.gateways.isEmpty { flags.insert(.gateways) }
@@ -69,15 +58,6 @@ struct KeyValueSnapshot: SnapshotView {
         try sink.write(head.bytes)
 
         try Self.write(machine.state, to: sink)
-        if let pending = restoration.pending {
-            try sink.write(pending.id)
-            try sink.write(pending.next)
-            try sink.write(pending.deadline)
-            try Self.write(pending.state, to: sink)
-        }
-        if let ended = restoration.ended {
-            for number in [ended.id, ended.before, ended.after] { try sink.write(number) }
-        }
         if flags.contains(.gateways) {
             var list = KeyValueWriter(capacity: 256)
             list.writeCount(machine.gateways.count)
@@ -136,7 +116,7 @@ struct KeyValueSnapshot: SnapshotView {
                 "the snapshot has format version \(version), but this release reads only \(Self.version)")
         }
         let flags = Flags(rawValue: try source.read())
-        try require(flags.rawValue < 64, "unknown flags")
+        try require(flags.rawValue < 16, "unknown flags")
         var machine = KeyValueMachine()
         machine.renewsLeases = flags.contains(.renewsLeases)
         let limits = KeyValueLimits(
@@ -155,15 +135,6 @@ struct KeyValueSnapshot: SnapshotView {
         machine.retention = Retention(limits: limits, periods: periods, sweepAt: sweepAt)
 
         machine.state = try readState(from: source)
-        if flags.contains(.pendingRestore) {
-            machine.restoration.pending = KeyValueRestoration.Pending(
-                id: try source.read(), next: try source.read(), deadline: try source.read(),
-                state: try readState(from: source))
-        }
-        if flags.contains(.endedRestore) {
-            machine.restoration.ended = KeyValueRestoration.Ended(
-                id: try source.read(), before: try source.read(), after: try source.read())
-        }
         if flags.contains(.gateways) { machine.gateways = try readGateways(from: source) }
         try require(source.remaining == 0, "\(source.remaining) bytes after its end")
         return machine
@@ -189,7 +160,7 @@ struct KeyValueSnapshot: SnapshotView {
         let first: Int = try source.read()
         let counted: Int = try source.read()
         let end: Int = try source.read()
-        let highest = KeySpace.highestRevision / 2 * 3
+        let highest = KeySpace.highestRevision
         try require((1...highest).contains(revision) && (0...revision).contains(compacted), "impossible revisions")
         try require(first >= 1 && first <= counted && counted <= end && end < 1 << 61, "impossible positions")
         var state = StoreState(

@@ -34,24 +34,6 @@ extension KeyValueCommand {
             writer = KeyValueFormat.writer(kind: 8)
             writer.write(limits)
         case .tick: writer = KeyValueFormat.writer(kind: 9)
-        case .beginRestore(let id):
-            writer = KeyValueFormat.writer(kind: 10)
-            writer.write(id)
-        case .restore(let id, let chunk, let items, let leases):
-            writer = KeyValueFormat.writer(kind: 11)
-            writer.write(id)
-            writer.write(chunk)
-            try writer.writeRestored(items, leases)
-        case .endRestore(let id, let chunks, let keys, let revision, let wallClock):
-            writer = KeyValueFormat.writer(kind: 12)
-            writer.write(id)
-            writer.write(chunks)
-            writer.write(keys)
-            writer.write(revision)
-            writer.write(wallClock)
-        case .abandonRestore(let id):
-            writer = KeyValueFormat.writer(kind: 13)
-            writer.write(id)
         case .publish(let gateway):
             try gateway.checkForm()
             writer = KeyValueFormat.writer(kind: 14)
@@ -74,20 +56,6 @@ extension KeyValueCommand {
             case 7: return .keepAlive(try reader.readLeaseIDs())
             case 8: return .setLimits(try reader.readLimits())
             case 9: return .tick
-            case 10: return .beginRestore(try reader.read())
-            case 11:
-                return .restore(
-                    try reader.read(), chunk: try reader.read(),
-                    items: try reader.readItems(atMost: KeyValueLimits.batchCount),
-                    leases: try reader.readList(atMost: KeyValueLimits.batchCount) { reader throws(KeyValueError) in
-                        let id = LeaseID(rawValue: try reader.read())
-                        return KeyValueLease(id: id, timeToLive: try reader.readTime(), deadline: .zero)
-                    })
-            case 12:
-                return .endRestore(
-                    try reader.read(), chunks: try reader.read(), keys: try reader.read(), revision: try reader.read(),
-                    wallClock: try reader.readTime())
-            case 13: return .abandonRestore(try reader.read())
             case 14: return .publish(try reader.readGateway())
             default: throw .unknownKind(kind)
             }
@@ -243,20 +211,6 @@ extension KeyValueWriter {
         let limit = KeyValueLimits.batchCount
         guard count <= limit else { throw .tooMany(count, "elements in one list", limit: limit) }
         writeCount(count)
-    }
-
-    fileprivate mutating func writeRestored(_ items: [KeyValueItem], _ leases: [KeyValueLease]) throws(KeyValueError) {
-        try writeBatchCount(items.count)
-        for item in items {
-            try KeyValueLimits.check(key: item.key.count)
-            try KeyValueLimits.check(value: item.value.count)
-            write(item)
-        }
-        try writeBatchCount(leases.count)
-        for lease in leases {
-            write(lease.id)
-            write(lease.timeToLive)
-        }
     }
 }
 

@@ -36,14 +36,6 @@ extension KeyValueOutput {
         case .done(let revision):
             writer = KeyValueFormat.writer(kind: 6)
             writer.write(revision)
-        case .restoring(let next):
-            writer = KeyValueFormat.writer(kind: 7)
-            writer.write(next)
-        case .restored(let before, let after):
-            writer = KeyValueFormat.writer(kind: 8)
-            writer.write(before)
-            writer.write(after)
-        case .noRestoration: writer = KeyValueFormat.writer(kind: 9)
         }
         return writer.bytes
     }
@@ -63,9 +55,6 @@ extension KeyValueOutput {
                 }
                 return .renewed(times.map { $0 == .zero ? nil : $0 }, revision: try reader.read())
             case 6: return .done(revision: try reader.read())
-            case 7: return .restoring(next: try reader.read())
-            case 8: return .restored(before: try reader.read(), after: try reader.read())
-            case 9: return .noRestoration
             default: throw .unknownKind(kind)
             }
         }
@@ -214,8 +203,8 @@ extension KeyValueReader {
             version: try read(), lease: try readLeaseID())
     }
 
-    mutating func readItems(atMost limit: Int = .max) throws(KeyValueError) -> [KeyValueItem] {
-        try readList(atMost: limit) { reader throws(KeyValueError) in try reader.readItem() }
+    mutating func readItems() throws(KeyValueError) -> [KeyValueItem] {
+        try readList { reader throws(KeyValueError) in try reader.readItem() }
     }
 
     mutating func readEvent() throws(KeyValueError) -> KeyValueEvent {

@@ -26,18 +26,6 @@ public enum KeyValueCommand: Hashable, Sendable {
     /// Does a part of the work that is due: ends leases, compacts, and frees memory. The leader's timer proposes it.
     case tick
 
-    /// Begins a restore, which gathers new keys beside the present ones.
-    case beginRestore(UInt64)
-    /// Adds items and leases to a restore. Chunks are numbered from 0. A lease must not come after its keys.
-    case restore(UInt64, chunk: UInt32, items: [KeyValueItem], leases: [KeyValueLease] = [])
-    /// Replaces the keys and leases with the restored ones if the numbers of chunks and keys are right.
-    ///
-    /// The store then begins a new history as in ``KeyValueMachine/beginNewCluster(at:)``, at `revision` or
-    /// higher. Pass the revision that the backup's own state has after that call.
-    case endRestore(UInt64, chunks: UInt32, keys: UInt64, revision: Revision = 0, wallClock: Duration = .zero)
-    /// Discards the keys that a restore has gathered.
-    case abandonRestore(UInt64)
-
     /// Returns the command that sets one key.
     public static func put(key: [UInt8], value: [UInt8], lease: LeaseID? = nil) -> Self {
         .put(PutRequest(key: key, value: value, lease: lease))

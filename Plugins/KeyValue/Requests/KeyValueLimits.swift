@@ -44,7 +44,7 @@ public struct KeyValueLimits: Hashable, Sendable {
     ///
     /// For a new key of 1 KiB or more the number is lower: a half from 1 KiB on, a third from 2 KiB on, and so on.
     public static var leaseKeys: Int { 10_000 }
-    /// The maximum number of leases in a renewal or a list, and of items or leases in a chunk of a restore.
+    /// The maximum number of leases in a renewal or a list.
     public static var batchCount: Int { 10_000 }
     /// The size of the items in one page of a range. A single larger item is still returned.
     public static var pageBytes: Int { 1 << 20 }

@@ -9,21 +9,14 @@ public enum KeyValueOutput: Hashable, Sendable {
     case renewed([Duration?], revision: Revision)
     /// The command was applied, and has no other result.
     case done(revision: Revision)
-    /// The restore is running, and expects the chunk with this number next.
-    case restoring(next: UInt32)
-    /// The restore has replaced the keys. `before` is the number of keys before it, `after` the number of keys now.
-    case restored(before: UInt64, after: UInt64)
-    /// No restore with this number is running. Another one may have replaced it. Nothing was changed.
-    case noRestoration
 
-    /// The revision of the store after the command. Nil for the outputs of a restore.
-    public var revision: Revision? {
+    /// The revision of the store after the command.
+    public var revision: Revision {
         switch self {
         case .put(let result): result.revision
         case .delete(let result): result.revision
         case .transaction(let result): result.revision
         case .granted(_, let revision), .renewed(_, let revision), .done(let revision): revision
-        case .restoring, .restored, .noRestoration: nil
         }
     }
 }

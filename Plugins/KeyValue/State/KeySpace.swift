@@ -19,8 +19,8 @@ struct KeySpace: Sendable {
     /// Whether a key has changed since the last `commit`.
     private var hasChanges = false
 
-    /// The highest revision that a restore may ask for. It leaves room for more changes than a store can ever make.
-    static var highestRevision: Revision { 1 << 62 }
+    /// The highest revision that a snapshot may have. It leaves room for more changes than a store can ever make.
+    static var highestRevision: Revision { 3 << 61 }
 
     /// The revision that the store has after `commit`.
     var pendingRevision: Revision { hasChanges ? revision + 1 : revision }

@@ -81,7 +81,7 @@ struct StoreState: Sendable {
         return attached.count
     }
 
-    /// Adds the present version of a key from a snapshot or a backup. Its lease must have been added before.
+    /// Adds the present version of a key from a snapshot. Its lease must have been added before.
     /// - Returns: False if the version is not valid, or if the key is there already.
     mutating func load(_ header: KeyVersion.Header, key: UnsafeRawBufferPointer, value: [UInt8]?) -> Bool {
         let lease = LeaseID(stored: header.lease)

@@ -51,7 +51,7 @@ struct BackupCommand: AsyncParsableCommand {
         if isStream {
             StandardOutput.writeError(try report.line(global.output))
         } else {
-            try report.show(global.output)
+            try StandardOutput.write(report.line(global.output))
         }
     }
 
@@ -136,24 +136,19 @@ struct BackupReport {
 
     private var checksum: String { hexadecimal(header.snapshot.checksum) }
 
-    func show(_ format: OutputFormat, _ more: JSON = [:], text: String = "") throws(Failure) {
-        try StandardOutput.write(line(format, more, text: text))
-    }
-
-    func line(_ format: OutputFormat, _ more: JSON = [:], text: String = "") throws(Failure) -> String {
+    func line(_ format: OutputFormat) throws(Failure) -> String {
         let snapshot = header.snapshot
         switch format {
         case .text:
             return "\(fileBytes) bytes, through entry \(snapshot.last), checksum \(checksum), of cluster "
-                + "\(snapshot.cluster)\(text)\n"
+                + "\(snapshot.cluster)\n"
         case .json:
-            var object: JSON = [
+            let object: JSON = [
                 "bytes": fileBytes, "index": snapshot.last.index.rawValue, "term": snapshot.last.term.rawValue,
                 "checksum": checksum, "stateBytes": snapshot.size, "cluster": "\(snapshot.cluster)",
                 "clusterName": header.clusterName, "machine": header.machine, "node": header.node.rawValue,
                 "takenMs": header.taken, "members": snapshot.configuration.membership.members.map(\.member.id.rawValue),
             ]
-            object.members.merge(more.members) { $1 }
             return try JSON.text(object) + "\n"
         }
     }

@@ -78,7 +78,7 @@ final class LockScene {
     /// Continues with a state as a restore from a backup leaves it.
     func restore(_ backup: KeyValueMachine) {
         var machine = backup
-        machine.restart(atLeast: 0)
+        machine.restart(at: .zero)
         cluster = TestCluster(machine)
         for holder in holders { holder.replies = [] }
     }

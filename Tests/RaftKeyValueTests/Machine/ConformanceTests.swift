@@ -41,11 +41,6 @@ struct ConformanceTests {
                     sizeBytes: random.pick([0, 3000]), historyAge: .seconds(random.index(below: 9)),
                     historyBytes: random.pick([0, 500])))
         case 1: return .grant(nil, timeToLive: .seconds(3))
-        case 2: return .beginRestore(1)
-        case 3:
-            let item = KeyValueItem(key: requests.key(), createRevision: 2, modRevision: 3, version: 2)
-            return .restore(1, chunk: 0, items: [item])
-        case 4: return .endRestore(1, chunks: 1, keys: 1)
         default: return requests.command()
         }
     }

@@ -43,10 +43,6 @@ struct KeyValueCodecTests {
         var requests = RandomRequests(random: SeededRandom(seed: 1))
         let commands: [KeyValueCommand] = [
             .grant(nil, timeToLive: .seconds(1)), .revoke(0), .compact(-1), .setLimits(KeyValueLimits()),
-            .beginRestore(1), .abandonRestore(2), .endRestore(1, chunks: 2, keys: 3, revision: 4),
-            .restore(
-                1, chunk: 2, items: [Self.item],
-                leases: [KeyValueLease(id: 1, timeToLive: .seconds(2), deadline: .zero)]),
         ]
         try check(
             commands + (1...60).map { _ in requests.command() }, encode: { try $0.encoded() },
@@ -67,7 +63,7 @@ struct KeyValueCodecTests {
         let outputs: [KeyValueOutput] = [
             .put(PutResult(revision: 1)), .delete(DeleteResult(revision: 1, deleted: 2, previous: [Self.item])),
             .transaction(Self.result), .granted(Self.lease, revision: 1), .renewed([nil, .seconds(2)], revision: 1),
-            .done(revision: 1), .restoring(next: 1), .restored(before: 1, after: 2), .noRestoration,
+            .done(revision: 1),
         ]
         try check(outputs, encode: { $0.encoded() }, decode: KeyValueOutput.init(decoding:))
         var store = try DrivenMachine()
@@ -102,7 +98,6 @@ struct KeyValueCodecTests {
             (.put(key: key, value: []), .keyTooLong), (.delete(key: key + [1]), .keyTooLong),
             (.put(key: [1], value: value), .valueTooLong),
             (.compareAndSet(key: [1], expected: value, new: []), .valueTooLong),
-            (.restore(1, chunk: 0, items: [KeyValueItem(key: key)]), .keyTooLong),
             (.keepAlive(Array(repeating: 1, count: KeyValueLimits.batchCount + 1)), .tooManyOperations),
             (.transaction(KeyValueTransaction(then: Array(repeating: .get(key: [1]), count: 300))), .tooManyOperations),
         ]

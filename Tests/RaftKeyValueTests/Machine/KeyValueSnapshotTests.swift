@@ -15,7 +15,6 @@ struct KeyValueSnapshotTests {
         try store.put(2)
         try store.apply(.delete(key: DrivenMachine.key(2)))
         try store.apply(.compact(3))
-        try store.apply(.beginRestore(1))
     }
 
     private func numbers(_ numbers: Int64...) -> [UInt8] {

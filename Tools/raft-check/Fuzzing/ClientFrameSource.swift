@@ -70,14 +70,9 @@ struct ClientFrameSource: FrameSource {
             switch Int.random(in: 0...9, using: &random) {
             case 0: .delete(key: key)
             case 1: .compareAndSet(key: key, expected: nil, new: value)
-            case 2: .beginRestore(1)
-            case 3: .abandonRestore(1)
-            case 4:
-                .restore(
-                    1, chunk: 0,
-                    items: (0..<min(count, KeyValueLimits.batchCount)).map {
-                        KeyValueItem(key: Array("\($0)".utf8), createRevision: 2, modRevision: 2, version: 1)
-                    })
+            case 2: .revoke(LeaseID(rawValue: Int64(count)))
+            case 3: .tick
+            case 4: .keepAlive((0..<min(count, KeyValueLimits.batchCount)).map { LeaseID(rawValue: Int64($0)) })
             case 5: .grant(LeaseID(rawValue: Int64(count)), timeToLive: .seconds(count % 7))
             case 6: .put(key: key, value: value, lease: LeaseID(rawValue: Int64(count)))
             default: .put(key: key, value: value)
@@ -92,8 +87,7 @@ struct ClientFrameSource: FrameSource {
         guard let message = try? decoder.nextFromClient() else { return .unreadable }
         guard case .request(_, let request) = message else { return .harmless }
         switch request.kind {
-        // Clients have the right to change the members and the leader, to restore a backup, and to lower the trace
-        // level.
+        // Clients have the right to change the members and the leader, and to lower the trace level.
         case .change, .transfer: return .harmful
         case .traceLevel(let level?, _): return level < .info ? .harmful : .harmless
         case .propose(let command), .proposeInSession(let command, _):
@@ -106,7 +100,7 @@ struct ClientFrameSource: FrameSource {
     /// Returns whether a command, which may be a damaged one, can remove or refuse the keys of the verifying client.
     private static func reachesOtherKeys(_ command: KeyValueCommand) -> Bool {
         switch command {
-        case .endRestore, .setLimits: true
+        case .setLimits: true
         case .delete(let delete): !delete.span.isSingleKey
         case .transaction(let transaction):
             (transaction.success + transaction.failure).contains { operation in
