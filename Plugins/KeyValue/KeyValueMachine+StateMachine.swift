@@ -42,7 +42,7 @@ extension KeyValueMachine: StateMachine {
     }
 
     /// Applies an encoded command. A plain put is not copied first.
-    public mutating func apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
+    public mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (KeyValueOutput) -> Void) throws {
         if let put = PlainPut(command) {
             do { return receive(try execute(put)) } catch { throw CommandRefused(error) }
         }
@@ -52,13 +52,13 @@ extension KeyValueMachine: StateMachine {
     }
 
     /// Loads the rows that plain puts will replace, and the history that they may push out.
-    public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
+    public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
         state.keys.history.prefetch(from: state.keys.firstCounted, count: commands.count)
         state.keys.tree.prefetch(count: commands.count, key: { PlainPut(commands[$0])?.key })
     }
 
     /// Returns the version that an encoded command needs. A plain put is checked without a copy.
-    public static func version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
+    public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
         PlainPut(command) != nil ? 1 : version(of: try decodeCommand(command))
     }
 

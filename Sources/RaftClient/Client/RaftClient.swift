@@ -96,7 +96,7 @@ public final class RaftClient: Sendable {
     /// Commands are applied exactly once, in a client session. It opens with the first command and expires when it is
     /// no longer used. Keep the returned value: each call of this function begins another session, and a cluster has a
     /// limited number of them. To close a session earlier, use ``makeSession()``.
-    public func machine<Machine: StateMachine>(_ type: Machine.Type) -> some Replicated<Machine> {
+    public func machine<Machine: StateMachineCodec>(_ type: Machine.Type) -> some Replicated<Machine> {
         makeSession().machine(type)
     }
 

@@ -24,12 +24,12 @@ public struct AnyStateMachine: StateMachine, MachineWrapper {
         try command.withUnsafeBytes { try machine.apply(encoded: $0) }
     }
 
-    public mutating func apply(encoded command: UnsafeRawBufferPointer, receive: ([UInt8]) -> Void) throws {
+    public mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: ([UInt8]) -> Void) throws {
         receive(try machine.apply(encoded: command))
     }
 
-    public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
-        machine.prefetch(encoded: commands)
+    public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
+        machine._prefetch(encoded: commands)
     }
 
     /// Answers an encoded query.
@@ -40,7 +40,7 @@ public struct AnyStateMachine: StateMachine, MachineWrapper {
     package func answer(_ query: [UInt8], unlessSlow: Bool) throws -> [UInt8]? {
         var answer: [UInt8] = []
         let isAnswered = try query.withUnsafeBytes {
-            try machine.answer(encoded: $0, into: &answer, unlessSlow: unlessSlow)
+            try machine._answer(encoded: $0, into: &answer, unlessSlow: unlessSlow)
         }
         return isAnswered ? answer : nil
     }
@@ -96,7 +96,7 @@ extension StateMachine {
     fileprivate mutating func apply(encoded command: UnsafeRawBufferPointer) throws -> [UInt8] {
         var bytes: [UInt8] = []
         var failure: (any Error)?
-        try apply(encoded: command) { output in
+        try _apply(encoded: command) { output in
             do { try Self.encodeOutput(output, into: &bytes) } catch { failure = error }
         }
         // The command was applied, so an output that cannot be encoded must not stop the node.

@@ -5,7 +5,7 @@ public import RaftMembership
 ///
 /// Unlike a client, it has the state machine itself. Write a service against this protocol to test it without a
 /// cluster.
-public protocol RaftNode<Machine>: Replicated {
+public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
     /// Passes the state to `body`, and returns its result.
     ///
     /// The closure gets a copy of the state machine. For a ``StoredStateMachine`` it gets a reader instead, on a thread

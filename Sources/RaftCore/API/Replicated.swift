@@ -3,7 +3,7 @@
 /// Write code that uses a state machine against this protocol, and it works in all three places. It need not know which
 /// node leads.
 public protocol Replicated<Machine>: Sendable {
-    associatedtype Machine: StateMachine
+    associatedtype Machine: StateMachineCodec
 
     /// Proposes `command`, which every member then applies. Returns the output of the state machine.
     ///
@@ -43,8 +43,9 @@ extension Replicated {
 }
 
 extension Replicated<AnyStateMachine> {
-    /// Returns this cluster with the commands and queries of `type`, which must be the type that the cluster runs.
-    public func machine<Typed: StateMachine>(_ type: Typed.Type) -> some Replicated<Typed> {
+    /// Returns this cluster with the commands and queries of `type`.
+    /// - Parameter type: The state machine that the cluster runs, or a codec with the same types and encoding.
+    public func machine<Typed: StateMachineCodec>(_ type: Typed.Type) -> some Replicated<Typed> {
         TypedMachine<Typed, Self>(bytes: self)
     }
 }
@@ -58,7 +59,7 @@ extension Raft<AnyStateMachine> {
 }
 
 /// Translates between a state machine's types and the bytes of a client or a daemon's node.
-private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMachine>>: Replicated {
+private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnyStateMachine>>: Replicated {
     let bytes: Bytes
     /// The name of the state machine in the settings of a daemon; empty if unknown.
     var name = ""
@@ -113,7 +114,7 @@ private struct TypedMachine<Machine: StateMachine, Bytes: Replicated<AnyStateMac
     }
 }
 
-extension TypedMachine: RaftNode where Bytes: RaftNode {
+extension TypedMachine: RaftNode where Machine: StateMachine, Bytes: RaftNode {
     func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
@@ -139,7 +140,7 @@ extension TypedMachine: RaftNode where Bytes: RaftNode {
     }
 }
 
-extension StateMachine {
+extension StateMachineCodec {
     /// Returns the encoded command, as it is proposed.
     static func payload(of command: Command) throws(RaftError) -> [UInt8] {
         do { return try encoded(command) } catch {

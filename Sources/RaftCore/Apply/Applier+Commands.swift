@@ -57,7 +57,7 @@ extension MachineApplier {
     @inline(__always)
     private func prefetch(from position: Int, of batch: EntryBatch) {
         guard position % 32 == 0, batch.count - position >= 4 else { return }
-        batch.withCommands(at: position..<min(position + 32, batch.count)) { machine.prefetch(encoded: $0) }
+        batch.withCommands(at: position..<min(position + 32, batch.count)) { machine._prefetch(encoded: $0) }
     }
 
     /// Records the work that the state machine begins.
@@ -104,7 +104,7 @@ extension MachineApplier {
             // The closure does not return the output. Otherwise all functions below would be generic over its type,
             // which is slow.
             try batch.withPayload(at: position) { command in
-                try machine.apply(encoded: command) { output in
+                try machine._apply(encoded: command) { output in
                     state.applied = index
                     if let call { keep(output, of: call) }
                     if state.collectsOutputs { outputs.collect(output, at: index) }

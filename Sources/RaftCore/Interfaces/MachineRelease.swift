@@ -22,10 +22,10 @@ package struct MachineRelease: Sendable {
             self = wrapper.release
             return
         }
-        self = MachineRelease(version: Machine.version) { try Machine.version(ofEncoded: $0) }
+        self = MachineRelease(version: Machine.version) { try Machine._version(ofEncoded: $0) }
         longestTime = { Machine.longestTime(ofEncoded: $0) }
         usesTime = Machine.usesTime
-        library = Machine.library
+        library = machine.stored.flatMap { type(of: $0).library }
         var scalars = Machine.name.unicodeScalars
         while String(scalars).utf8.count > MembershipCodec.maximumNameBytes { scalars.removeLast() }
         name = String(scalars)

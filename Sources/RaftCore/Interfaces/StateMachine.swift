@@ -1,4 +1,3 @@
-public import RaftCoding
 @_exported public import RaftMembership
 
 // `LogIndex` and `NodeID` are a part of the interface of state machines and nodes.
@@ -22,16 +21,20 @@ public import RaftCoding
 /// }
 /// ```
 ///
-/// Types that are `Codable` need no codec. <doc:/RaftCore/StateMachines> shows a larger state machine.
-public protocol StateMachine: Sendable {
+/// Only ``apply(_:)`` has no default. The parent protocol ``StateMachineCodec`` has the name, the versions and the
+/// encoding, for which `Codable` types need no code. <doc:/RaftCore/StateMachines> shows a larger state machine.
+public protocol StateMachine: StateMachineCodec {
+    // The first four types are those of the parent. They are repeated so that the compiler infers them from `apply` and
+    // `answer`.
+
     /// The type of a change that clients propose.
-    associatedtype Command: Sendable
+    associatedtype Command
     /// The type of a command's result, which its proposer receives.
-    associatedtype Output: Sendable
+    associatedtype Output
     /// The type of a question that clients ask. `Never` for a state machine without queries.
-    associatedtype Query: Sendable = Never
+    associatedtype Query = Never
     /// The type of the answer to a query.
-    associatedtype Answer: Sendable = Never
+    associatedtype Answer = Never
     /// The type that the closure of a read gets. Default: a copy of the state machine itself.
     associatedtype Reader = Self
 
@@ -70,7 +73,7 @@ public protocol StateMachine: Sendable {
 
     /// Whether every entry has the log's time, which ``advance(to:)`` receives (rule K3). Default: false.
     ///
-    /// A later ``version`` of a state machine can begin to use time.
+    /// A later ``StateMachineCodec/version`` of a state machine can begin to use time.
     static var usesTime: Bool { get }
 
     /// The command that the leader proposes when the log's time has reached a deadline (rule K4). Default: nil.
@@ -98,30 +101,6 @@ public protocol StateMachine: Sendable {
     /// Called after each command that is not refused, and only while streams wait.
     /// - Parameter position: ``streamPosition`` before the command.
     func changedKeys(after position: Int64) -> [[UInt8]]?
-
-    // MARK: Versions
-
-    /// The name that tells this state machine from others. Default: the name of its type, without the module.
-    ///
-    /// A cluster records it when it is formed, and refuses nodes with another one (rule C10). Keep it in all releases,
-    /// also if you rename the type. Only its first 48 bytes count.
-    static var name: String { get }
-
-    /// The highest version of this state machine that the program knows. Default: 1.
-    ///
-    /// A new command, another effect of an old one, and new stored state each need a new version. The cluster uses it
-    /// when all members know it (rule C10): see <doc:/RaftCore/ChangingMachines>.
-    static var version: Int { get }
-
-    /// Returns the version that a command needs. Until the cluster uses it, the command is refused. Default: 1.
-    static func version(of command: Command) -> Int
-
-    /// A library on which results depend, with its version, such as `SQLite 3.40.1`. Default: nil.
-    ///
-    /// The status shows it, and clients do not repeat a query that may have crashed in it. For a
-    /// ``StoredStateMachine`` the cluster records it, and a member with another one halts (rule C17): see
-    /// ``Raft/switchLibrary(to:)``.
-    static var library: String? { get }
 
     // MARK: Applying
 
@@ -171,83 +150,47 @@ public protocol StateMachine: Sendable {
     /// - Parameter wallClock: The time since 1970 on that host.
     mutating func beginNewCluster(at wallClock: Duration)
 
-    // MARK: Codecs
+    // MARK: Hooks for speed
 
-    /// Appends the encoded command to `bytes`, in the format for the log. May be called from any thread.
-    static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) throws
-
-    /// Decodes a command from `bytes`.
-    /// - Throws: an error if they are not a valid command. The state machine halts before a committed command that it
-    ///   cannot decode (rule C7).
-    static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command
-
-    /// Appends the encoded output to `bytes`, for remote clients and for client sessions, which repeat it when a
-    /// command is sent again (D§6.3, rule W4).
-    ///
-    /// Default for an output that is not `Codable`: throws. The proposer of a repeated command then learns only that it
-    /// was applied.
-    static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws
-
-    /// Decodes an output from `bytes`. A daemon also calls it with bytes from clients, so check them like a command.
-    /// - Throws: an error if they are not a valid output.
-    static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output
-
-    /// Appends the encoded query to `bytes`, as a remote client sends it.
-    static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws
-
-    /// Decodes a query from `bytes`.
-    /// - Throws: an error if they are not a valid query. The query is then refused.
-    static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> Query
-
-    /// Appends the encoded answer to `bytes`, in the format for remote clients.
-    static func encodeAnswer(_ answer: Answer, into bytes: inout [UInt8]) throws
-
-    /// Decodes an answer from `bytes`. A daemon also calls it with bytes from clients, so check them like a command.
-    /// - Throws: an error if they are not a valid answer.
-    static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer
-
-    // MARK: Calls of the framework
+    // The framework calls these with the bytes of commands and queries. Their defaults are compiled together with the
+    // state machine, where all types are known, which makes them fast. The underscore hides them from documentation and
+    // from code completion, because a state machine is complete without them.
 
     /// Decodes a command, and returns the version that it needs.
     ///
-    /// The framework calls it for each command before it is proposed (rule C9). Implement it only to save the work of
-    /// decoding. It must accept the same bytes as ``decodeCommand(_:)``.
-    static func version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int
+    /// Called for each command before it is proposed (rule C9). Implement it to save the work of decoding. It must
+    /// accept the same bytes as ``StateMachineCodec/decodeCommand(_:)``.
+    static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int
 
     /// Decodes a command, applies it, and passes its output to `receive`.
     ///
-    /// The framework calls it for each command of the log. The default is compiled together with the state machine,
-    /// where all types are known, which makes it fast. Implement it only to apply a command without copying it. It
-    /// must have the effect of ``apply(_:)``, and `command` is valid only until it returns.
+    /// Called for each command of the log. Implement it to apply a command without copying it. It must have the effect
+    /// of ``apply(_:)``, and `command` is valid only until it returns.
     /// - Throws: ``UndecodableCommand``, or the error of ``apply(_:)``.
-    mutating func apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws
+    mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws
 
     /// Shows the state machine the commands that probably come next. Default: does nothing.
     ///
     /// Applying a command to a large state in memory is mostly waiting for that memory. Here a state machine can load
     /// it for many commands at once. This is only a hint, and must have no effect on results: nodes get different
     /// calls, and a command may not be valid, or may never be applied. `commands` is valid only until it returns.
-    func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>)
+    func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>)
 
-    /// Decodes a query, and appends the encoded answer to `answer`. Do not implement this function.
+    /// Decodes a query, and appends the encoded answer to `answer`.
     ///
-    /// The framework calls it for each query of a remote client.
+    /// Called for each query of a remote client. It must give the answer of ``answer(_:)``.
     /// - Returns: False, without an answer, if `unlessSlow` is true and the query is slow.
-    func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws -> Bool
+    func _answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws -> Bool
 }
 
 extension StateMachine {
-    public static var name: String { String(describing: Self.self) }
     public static var usesTime: Bool { false }
     public var nextTimer: CommandTimer<Command>? { nil }
-    public static var version: Int { 1 }
-    public static func version(of command: Command) -> Int { 1 }
-    public static var library: String? { nil }
     public mutating func advance(to entry: EntryPosition) {}
     public func isSlow(_ query: Query) -> Bool { false }
     public var isInline: Bool { false }
     public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration { .zero }
-    public func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {}
+    public func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {}
     public var metrics: [StateMachineMetric] { [] }
 
     public mutating func beginNewCluster(at wallClock: Duration) {}
@@ -257,19 +200,19 @@ extension StateMachine {
     }
 
     @inlinable
-    public static func version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
+    public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
         version(of: try decodeCommand(command))
     }
 
     @inlinable
-    public mutating func apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws {
+    public mutating func _apply(encoded command: UnsafeRawBufferPointer, receive: (Output) -> Void) throws {
         let decoded: Command
         do { decoded = try Self.decodeCommand(command) } catch { throw UndecodableCommand(error) }
         receive(try apply(decoded))
     }
 
     @inlinable
-    public func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws
+    public func _answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws
         -> Bool
     {
         let decoded: Query
@@ -288,7 +231,7 @@ extension StateMachine where Reader == Self {
 extension StateMachine where Query == Never {
     public func answer(_ query: Never) -> Answer {}
 
-    public func answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws
+    public func _answer(encoded query: UnsafeRawBufferPointer, into answer: inout [UInt8], unlessSlow: Bool) throws
         -> Bool
     {
         throw CommandRefused("a \(Self.self) answers no queries")
@@ -311,7 +254,7 @@ public struct UndecodableCommand: Error, CustomStringConvertible {
     /// The reason why the state machine halts.
     public let description: String
 
-    /// Wraps the error of ``StateMachine/decodeCommand(_:)``.
+    /// Wraps the error of ``StateMachineCodec/decodeCommand(_:)``.
     public init(_ error: any Error) {
         description = "the command cannot be decoded, perhaps because a newer release has written it: \(error)"
     }
@@ -363,81 +306,5 @@ extension CommandTimer {
     /// The deadline in nanoseconds, rounded up so that the command's entry is not before it.
     package var nanoseconds: UInt64 {
         UInt64(clamping: (min(deadline, .seconds(Int64.max)).attoseconds + 999_999_999) / 1_000_000_000)
-    }
-}
-
-// Default codecs: `Codable` types in the binary format of `BinaryCoder`, and types without values.
-
-extension StateMachine where Command: Codable {
-    @inlinable
-    public static func encodeCommand(_ command: Command, into bytes: inout [UInt8]) throws {
-        try BinaryCoder.append(command, to: &bytes)
-    }
-    @inlinable
-    public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> Command {
-        try BinaryCoder.decode(Command.self, from: bytes)
-    }
-}
-
-extension StateMachine {
-    public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws {
-        throw CommandRefused("a \(Output.self) has no codec")
-    }
-    public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output {
-        throw CommandRefused("a \(Output.self) has no codec")
-    }
-}
-
-extension StateMachine where Output: Codable {
-    @inlinable
-    public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws {
-        try BinaryCoder.append(output, to: &bytes)
-    }
-    @inlinable
-    public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> Output {
-        try BinaryCoder.decode(Output.self, from: bytes)
-    }
-}
-
-extension StateMachine where Output == Void {
-    public static func encodeOutput(_ output: Output, into bytes: inout [UInt8]) throws {}
-    public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws {}
-}
-
-extension StateMachine where Query: Codable {
-    @inlinable
-    public static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws {
-        try BinaryCoder.append(query, to: &bytes)
-    }
-    @inlinable
-    public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> Query {
-        try BinaryCoder.decode(Query.self, from: bytes)
-    }
-}
-
-extension StateMachine where Answer: Codable {
-    @inlinable
-    public static func encodeAnswer(_ answer: Answer, into bytes: inout [UInt8]) throws {
-        try BinaryCoder.append(answer, to: &bytes)
-    }
-    @inlinable
-    public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer {
-        try BinaryCoder.decode(Answer.self, from: bytes)
-    }
-}
-
-extension StateMachine {
-    /// Returns the encoded command.
-    package static func encoded(_ command: Command) throws -> [UInt8] {
-        var bytes: [UInt8] = []
-        try encodeCommand(command, into: &bytes)
-        return bytes
-    }
-
-    /// Returns the encoded output.
-    package static func encoded(output: Output) throws -> [UInt8] {
-        var bytes: [UInt8] = []
-        try encodeOutput(output, into: &bytes)
-        return bytes
     }
 }

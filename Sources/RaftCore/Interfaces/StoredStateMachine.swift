@@ -55,7 +55,13 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     /// Closes the files. Readers and views may still be in use: they may finish or throw. Later ones throw.
     func close()
 
-    /// Returns the highest version to which the state can be changed. Default: ``StateMachine/version``.
+    /// A library on which results depend, with its version, such as `SQLite 3.40.1`. Default: nil.
+    ///
+    /// The cluster records it, and a member with another one halts (rule C17): see ``Raft/switchLibrary(to:)``. The
+    /// status shows it, and clients do not repeat a query that may have crashed in it.
+    static var library: String? { get }
+
+    /// Returns the highest version to which the state can be changed. Default: ``StateMachineCodec/version``.
     ///
     /// A node calls it once, after ``open()``, and reports the result to the other members. The cluster raises its
     /// version no further (rule C10). So try new migrations here, without changing the state, and name one that fails
@@ -88,6 +94,7 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 }
 
 extension StoredStateMachine {
+    public static var library: String? { nil }
     public func usableVersion() -> Int { Self.version }
     public var problems: [StateMachineProblem] { [] }
     public static func freesRoom(_ command: Command) -> Bool { false }

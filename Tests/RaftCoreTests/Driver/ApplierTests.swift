@@ -72,7 +72,7 @@ struct ApplierTests {
             let shown: DriverBench.Outcomes<[UInt8]>
             var isInline: Bool { true }
             func apply(_ command: UInt8) -> Int { shown.values.count }
-            func prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
+            func _prefetch(encoded commands: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
                 shown.append(.success(Array(commands.joined())))
             }
             static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> UInt8 { bytes[0] }

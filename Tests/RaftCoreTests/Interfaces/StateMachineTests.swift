@@ -82,7 +82,7 @@ struct StateMachineTests {
         #expect(try bytes == [9] + BinaryCoder.encode(300))
         var echo = Echo()
         var outputs: [Int] = []
-        try bytes.dropFirst().withUnsafeBytes { try echo.apply(encoded: $0) { outputs.append($0) } }
+        try bytes.dropFirst().withUnsafeBytes { try echo._apply(encoded: $0) { outputs.append($0) } }
         #expect(outputs == [300])
         Echo.encodeOutput(7, into: &bytes)
         #expect(bytes.last == 7)

@@ -10,8 +10,8 @@ struct PlainPutTests {
         var other = store
         var output = KeyValueOutput?.none
         let command = try? bytes.withUnsafeBytes { try KeyValueMachine.decodeCommand($0) }
-        let version = try? bytes.withUnsafeBytes { try KeyValueMachine.version(ofEncoded: $0) }
-        let result = Result { try bytes.withUnsafeBytes { try store.machine.apply(encoded: $0) { output = $0 } } }
+        let version = try? bytes.withUnsafeBytes { try KeyValueMachine._version(ofEncoded: $0) }
+        let result = Result { try bytes.withUnsafeBytes { try store.machine._apply(encoded: $0) { output = $0 } } }
         #expect(version == command.map(KeyValueMachine.version(of:)))
         guard let command else {
             #expect(throws: UndecodableCommand.self) { try result.get() }
@@ -76,7 +76,7 @@ struct PlainPutTests {
             let put = KeyValueCommand.put(key: DrivenMachine.key(number % 7), value: value)
             try put.encoded().withUnsafeBytes { bytes in
                 [bytes, UnsafeRawBufferPointer(rebasing: bytes.prefix(number % 12))].withUnsafeBufferPointer {
-                    store.machine.prefetch(encoded: $0)
+                    store.machine._prefetch(encoded: $0)
                 }
             }
             try store.apply(put)

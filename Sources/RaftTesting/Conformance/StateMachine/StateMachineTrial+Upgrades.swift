@@ -133,7 +133,7 @@ extension StateMachine {
         var bytes: [UInt8] = []
         do {
             try command.withUnsafeBytes { command in
-                try apply(encoded: command) { output in bytes = (try? Self.encoded(output: output)) ?? [] }
+                try _apply(encoded: command) { output in bytes = (try? Self.encoded(output: output)) ?? [] }
             }
             return .success(bytes)
         } catch let refusal as CommandRefused {

@@ -59,7 +59,7 @@ struct StateMachineTrial<Machine: StateMachine> {
     func answer(to query: [UInt8], from machine: Machine) -> Result<[UInt8], ErrorText> {
         Result {
             var answer: [UInt8] = []
-            try query.withUnsafeBytes { _ = try machine.answer(encoded: $0, into: &answer, unlessSlow: false) }
+            try query.withUnsafeBytes { _ = try machine._answer(encoded: $0, into: &answer, unlessSlow: false) }
             return answer
         }.mapError { ErrorText("\($0)") }
     }
