@@ -69,7 +69,9 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         set { state.withLock { $0.injectedFailure = newValue } }
     }
 
-    /// Whether this node leads. Default: true. Each change begins a new term; commands are applied in either case.
+    /// Whether this node leads. Default: true. Each change begins a new term.
+    ///
+    /// Commands are applied in either case, except those of ``propose(_:ifTermIs:)``.
     public var isLeading: Bool {
         get { state.withLock { $0.leadership.role == .leader } }
         set {
@@ -140,7 +142,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     @discardableResult
     public func transferLeadership(to target: NodeID? = nil) throws(RaftError) -> NodeID {
         if let failure { throw failure }
-        guard isLeading else { throw RaftError(.notLeader, "node 2 is the leader", leader: LeaderHint(id: 2)) }
+        guard isLeading else { throw TestClusterState<Machine>.notLeader }
         let target = target ?? 2
         guard target == 1 || target == 2 else { throw RaftError(.transferFailed, "node \(target) is not a voter") }
         isLeading = target == 1
@@ -183,13 +185,23 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         try await propose(batch: [command])[0].get()
     }
 
+    public func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
+        try await propose([command], requiredTerm: term)[0].get()
+    }
+
     public func propose(
         batch commands: [Machine.Command]
     ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
+        await propose(commands, requiredTerm: nil)
+    }
+
+    private func propose(
+        _ commands: [Machine.Command], requiredTerm: Term?
+    ) async -> [Result<Machine.Output, RaftError>] {
         let apply = { @Sendable [self] in
             state.withLock { state in
                 defer { state.runTimers(until: state.time) }
-                return state.propose(commands)
+                return state.propose(commands, requiredTerm: requiredTerm)
             }
         }
         let results: [Result<Machine.Output, RaftError>]

@@ -19,6 +19,7 @@ struct TestClusterState<Machine: StateMachine> {
     }
 
     static var closed: RaftError { RaftError(.stopped, "this TestCluster is closed", outcome: .rejected) }
+    static var notLeader: RaftError { RaftError(.notLeader, "node 2 is the leader", leader: LeaderHint(id: 2)) }
 
     private(set) var machine: Machine
     private(set) var applied: LogIndex = 0
@@ -102,8 +103,9 @@ struct TestClusterState<Machine: StateMachine> {
     // MARK: Applying
 
     /// Applies the commands of a caller as one batch.
-    mutating func propose(_ commands: [Machine.Command]) -> [Outcome] {
-        let encoded = commands.map(admit)
+    /// - Parameter requiredTerm: The term in which this node must lead; nil if it need not lead.
+    mutating func propose(_ commands: [Machine.Command], requiredTerm: Term?) -> [Outcome] {
+        let encoded = commands.map { admit($0, requiredTerm: requiredTerm) }
         var results = apply(zip(commands, encoded).compactMap { (try? $1.get()) == nil ? nil : $0 })[...]
         return encoded.map { bytes in
             switch bytes {
@@ -117,7 +119,13 @@ struct TestClusterState<Machine: StateMachine> {
     }
 
     /// Returns the encoded command, or the reason why it does not reach the log (rule C9).
-    private func admit(_ command: Machine.Command) -> Result<[UInt8], RaftError> {
+    private func admit(_ command: Machine.Command, requiredTerm: Term?) -> Result<[UInt8], RaftError> {
+        if let requiredTerm, finalFailure == nil {
+            guard requiredTerm == leadership.term else {
+                return .failure(.termChanged(from: requiredTerm, to: leadership.term))
+            }
+            guard leadership.role == .leader else { return .failure(Self.notLeader) }
+        }
         let needed = Machine.version(of: command)
         guard needed <= version else {
             let reason = "the command needs version \(needed) of the state machine, and the cluster uses \(version)"

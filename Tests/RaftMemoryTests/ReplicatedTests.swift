@@ -132,6 +132,25 @@ struct ReplicatedTests {
         await inBytes.shutdown()
     }
 
+    @Test("A codec is enough to call a cluster, without the state machine itself")
+    func codecAlone() async throws {
+        enum CounterCodec: StateMachineCodec {
+            typealias Command = Int
+            typealias Output = Int
+            typealias Query = String
+            typealias Answer = Int
+
+            static func encodeCommand(_ amount: Int, into bytes: inout [UInt8]) throws {
+                try Counter.encodeCommand(amount, into: &bytes)
+            }
+        }
+        let node = try await start(AnyStateMachine(Counter()))
+        let counter = node.machine(CounterCodec.self)
+        #expect(try await counter.propose(5) == 5)
+        #expect(try await counter.query("total") == 5)
+        await node.shutdown()
+    }
+
     @Test("Each of three nodes takes commands, batches and queries (W6, W7, R7)")
     func everyMember() async throws {
         let nodes = try await startThree()

@@ -30,6 +30,24 @@ struct WhileLeadingTests {
         #expect(notes.all.dropFirst(3) == ["ends \(second)"])
     }
 
+    @Test("A command that names a term is applied only while the node leads in that term")
+    func fenced() async throws {
+        func code(in term: Term) async -> RaftError.Code? {
+            let error = await #expect(throws: RaftError.self) { try await cluster.propose(1, ifTermIs: term) }
+            #expect(error?.outcome == .rejected)
+            return error?.code
+        }
+        let first = try await term()
+        _ = try await cluster.propose(1, ifTermIs: first)
+        cluster.isLeading = false
+        #expect(await code(in: first) == .termChanged)
+        #expect(try await code(in: term()) == .notLeader)
+        cluster.isLeading = true
+        #expect(await code(in: first) == .termChanged)
+        _ = try await cluster.propose(1, ifTermIs: term())
+        #expect(cluster.status().appliedIndex == 2)
+    }
+
     @Test("Work that ends slowly does not overlap with the next one, and terms that have passed are skipped")
     func slowEnd() async throws {
         let release = AsyncStream.makeStream(of: Void.self)

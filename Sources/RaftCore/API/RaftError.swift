@@ -69,7 +69,7 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The state machine of the node has halted: it applies no commands and answers no reads (rule C11). `leader`
         /// names the leader if that is another node.
         public static let halted = Code(.halted)
-        /// The proposal was meant for another term (see `Raft.propose(_:ifTermIs:)`).
+        /// The proposal was meant for another term (see `RaftNode.propose(_:ifTermIs:)`).
         public static let termChanged = Code(.termChanged)
         /// The leader did not confirm a follower's read in time, or the follower is too far behind: ask another node.
         public static let unconfirmed = Code(.unconfirmed)

@@ -6,6 +6,14 @@ public import RaftMembership
 /// Unlike a client, it has the state machine itself. Write a service against this protocol to test it without a
 /// cluster.
 public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
+    /// Proposes `command` only if this node leads in `term`. Use it for a decision that is based on a leader's state
+    /// and must not take effect after another node has led.
+    ///
+    /// - Parameter term: The term in which you decided, as ``leadership`` or ``status()`` gives it.
+    /// - Throws: `RaftError` of code `termChanged` if the node is in another term, or has lost the command with its
+    ///   leadership, and `notLeader` if it does not lead. The command is not applied then.
+    func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output
+
     /// Passes the state to `body`, and returns its result.
     ///
     /// The closure gets a copy of the state machine. For a ``StoredStateMachine`` it gets a reader instead, on a thread

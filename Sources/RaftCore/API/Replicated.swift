@@ -115,6 +115,10 @@ private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnySta
 }
 
 extension TypedMachine: RaftNode where Machine: StateMachine, Bytes: RaftNode {
+    func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
+        try Self.output(in: try await bytes.propose(try Machine.payload(of: command), ifTermIs: term))
+    }
+
     func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {

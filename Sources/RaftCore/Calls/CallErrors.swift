@@ -119,7 +119,7 @@ struct CallErrors {
 
 extension RaftError {
     /// Returns the error for a proposal that may only be appended in an earlier term.
-    static func termChanged(from required: Term, to term: Term) -> RaftError {
+    package static func termChanged(from required: Term, to term: Term) -> RaftError {
         RaftError(
             .termChanged, "the term is \(term) and not \(required): the leader may have changed; read the state again")
     }

@@ -88,6 +88,17 @@ struct GatewayNodeTests {
         for daemon in [one, two] { await daemon.shutdown() }
     }
 
+    @Test("A command that names a term is applied only in that term")
+    func fenced() async throws {
+        let (daemon, node) = try await startAlone()
+        let term = await node.status().term
+        #expect(try await node.propose("a", ifTermIs: term) == 1)
+        let error = await #expect(throws: RaftError.self) { try await node.propose("b", ifTermIs: term.next) }
+        #expect(error?.code == .termChanged)
+        #expect(try await node.read { $0.texts } == ["a"])
+        await daemon.shutdown()
+    }
+
     @Test("The command restore accepts its backup, also after newer snapshots, and with the end that etcd adds (Q1)")
     func backup() async throws {
         let (one, node) = try await startAlone()
