@@ -1,9 +1,9 @@
-# What can be done here; CONTRIBUTING.md says more. Targets that build install what is missing first.
+# `make help` lists the targets, and scripts/README.md says when to use which. Targets that build install what is missing first.
 SHELL := /bin/bash
 SWIFT ?= swift
 PREFIX ?= /usr
 DESTDIR ?=
-# Debug builds compile each module as a whole, in one process: a first build then takes about 40 % less processor time.
+# Debug builds compile each module as a whole, in one process: a first build then takes about 40 % less CPU time.
 # Backtraces need only line numbers. The index that SwiftPM searches for tests need not have the system's modules.
 # The compiler's remark that it does not compile incrementally cannot be turned off.
 QUICK := $(addprefix -Xswiftc ,-whole-module-optimization -num-threads 2 -disable-batch-mode \
@@ -52,29 +52,37 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
-.PHONY: run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
+.PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
 	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
 	check-page check-sqlite test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
+
+# Lists each target whose line ends with "## GROUP: TEXT".
+help:
+	@for group in 'Every day' 'More tests' Speed 'Before a release' Install; do \
+		printf '\n%s\n' "$$group"; \
+		sed -nE "s/^([a-z -]+):.* ## $$group: /\1\t/p" Makefile | awk -F '\t' '{ printf "  %-16s  %s\n", $$1, $$2 }'; \
+	done
+	@printf '\nscripts/README.md says when to use which, and how long it takes.\n'
 
 # Starts a real cluster of three, kills its leader, and shows that nothing acknowledged was lost. With ETCD=1, curl
 # uses it too, through etcd's API.
 run: TRAITS := $(if $(filter 1,$(ETCD)),--traits default$(comma)Etcd)
-run: deps
+run: deps ## Every day: start three nodes and kill the leader; KEEP=1 leaves them running, ETCD=1 adds etcd's API
 	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftd
 	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftctl
 	@BINARIES=.build/debug scripts/run-demo.sh
 
 # One write's trace through three nodes.
-trace: release
+trace: release ## Every day: show the trace of one write
 	@scripts/show-trace.sh
 
 # The tests that a change needs.
-test: deps
+test: deps ## Every day: run the tests that a change needs; TESTS=NAME runs some
 	@$(SWIFT) build --build-tests $(TEST)
 	@scripts/run-tests.sh .build-test/debug $(TESTS)
 
 # The tests of what stands behind heavy traits. Continues in the folder of `make test`.
-test-plugins: deps
+test-plugins: deps ## More tests: test the code behind the traits TLS, Etcd and SQLite
 	@command -v openssl >/dev/null || scripts/install-packages.sh openssl
 	@SWIFT_RAFT_ONLY="raft-bench CounterExample NotesExample $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(PLUGIN_TESTS))" \
 		$(SWIFT) build --build-tests $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS)
@@ -84,7 +92,7 @@ test-plugins: deps
 
 # The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers; the thread sanitizer;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
-prove: switches
+prove: switches ## More tests: run simulations, mutations, the model checker and slow tests
 	@SWIFT_RAFT_ONLY="ProofTests raft-check $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(LONG_TESTS))" \
 		$(SWIFT) build --build-tests $(PROVE)
 	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations sanitize-thread
@@ -113,6 +121,8 @@ simulations:
 
 # The suites of sockets, clients, storage and threads, under a sanitizer. Leaks are not looked for: that needs rights that
 # a container does not give.
+sanitize-thread: ## More tests: look for data races in sockets, clients and storage
+sanitize-address: ## More tests: look for memory errors in the same suites
 sanitize-thread sanitize-address: sanitize-%: deps
 	@SWIFT_RAFT_ONLY="$(SANITIZED_TESTS)" $(SWIFT) build --build-tests --sanitize $* -Xswiftc -DSANITIZED $(QUICK) \
 		--traits default,TestBuild --scratch-path .build-$*
@@ -122,23 +132,23 @@ sanitize-thread sanitize-address: sanitize-%: deps
 # Attacks real nodes on their sockets, ten minutes or SECONDS long. Then their gateway for etcd's API, as long again.
 # Then both get bursts of legal, expensive requests, for six minutes.
 fuzz: SECONDS := 600
-fuzz: raft-check $(CHECKED)
+fuzz: raft-check $(CHECKED) ## More tests: attack real nodes for SECONDS
 	@$(SWIFT) build $(PROVE) --product raftd
 	@$(CHECK) fuzz --duration $(SECONDS)
 	@DURATION=$(SECONDS) scripts/etcd/check.sh fuzz bursts
 
 # Writes everything that is made from code: tables in the guides, the catalogue for journald, golden values.
-generate: deps
+generate: deps ## Every day: write the tables and files that are made from code
 	@$(SWIFT) build --build-tests $(TEST)
 	@GENERATE=1 scripts/run-tests.sh .build-test/debug \
 		'Golden|RuleBookTests|EventKindTests|SpanRecorderTests|MetricTableTests|ConfigurationTableTests|BackupFileTests'
 
 # Fresh seeds: SEEDS of them, from FROM on.
-sim: raft-check
+sim: raft-check ## More tests: simulate SEEDS fresh seeds
 	@$(CHECK) simulate --seeds $(FROM)..$$(($(FROM) + $(SEEDS) - 1))
 
 # Every interleaving within larger budgets: minutes, and some gigabytes.
-model: raft-check
+model: raft-check ## More tests: run the model checker with larger bounds
 	@$(CHECK) model --nodes 2 --depth 200 --terms 3 --entries 2 --crashes 1
 	@$(CHECK) model --nodes 3 --depth 40 --terms 2 --entries 1 --crashes 1 --duplicates 1
 	@$(CHECK) model --nodes 3 --depth 40 --terms 2 --heartbeats 2 --reads 1
@@ -156,18 +166,19 @@ model: raft-check
 	@$(CHECK) model --nodes 2 --root led --depth 200 --terms 2 --entries 2 --snapshots 2 --crashes 1
 
 # A gibibyte of state, built, streamed and installed under load: minutes, and some gigabytes of disk.
-large: release
+large: release ## More tests: build and transfer a gibibyte of state
 	@RAFT_LARGE=1 RAFT_BINARIES="$(CURDIR)/.build/release" $(SWIFT) test --no-parallel $(TEST) --filter LargeStateTests
 
-raft-check: switches
+raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
+release-check: ## Before a release: run sanitize-address, deb, docs and all of this group, as root
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
-check-static: static
+check-static: static ## Before a release: the programs to install
 	@for program in .build/static/release/{raftd,raftctl}; do \
 		grep -q CNIOBoringSSL $$program || { echo "FAILED: $$program has no TLS"; exit 1; }; \
 		! ldd $$program | grep -E 'libswift|libFoundation' || { echo "FAILED: $$program needs a Swift toolchain"; exit 1; }; \
@@ -179,18 +190,18 @@ check-static: static
 
 # Compares the gateway for etcd's API with real etcd, runs etcdctl, Patroni and Kubernetes on it, and checks its guarantees
 # under faults. Needs root. PARTS chooses some: see the script.
-check-etcd: $(CHECKED)
+check-etcd: $(CHECKED) ## Before a release: real etcd, etcdctl, Patroni and Kubernetes
 	@scripts/etcd/check.sh $(PARTS)
 
 # Checks the files that people deploy with their real tools, and runs nodes as these files say. Needs root. PARTS chooses
 # some: see the script.
-check-packaging: $(CHECKED)
+check-packaging: $(CHECKED) ## Before a release: the files for systemd, Compose, Kubernetes and Prometheus
 	@scripts/packaging/check.sh $(PARTS)
 
 # Real processes: the migrations of Django and Alembic; a rolling upgrade with a migration, and one of SQLite, under load;
 # and the bugs of an old SQLite. Continues in the folder of `make test-plugins`, for these programs load the system's
 # SQLite, and so can be given another one.
-check-sqlite: deps
+check-sqlite: deps ## Before a release: migrations and upgrades under load
 	@for program in raftd raftctl MigratingService; do \
 		$(SWIFT) build $(DEBUG) --traits default,TestBuild,$(HEAVY_TRAITS) --product $$program || exit 1; done
 	@BINARIES=.build-test/debug scripts/sqlite/check-frameworks.py
@@ -198,44 +209,44 @@ check-sqlite: deps
 	@BINARIES=.build-test/debug scripts/sqlite/check-versions.py
 
 # Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
-check-page: $(CHECKED)
+check-page: $(CHECKED) ## Before a release: the page for operators, in Chromium
 	@scripts/page/check.py .build/page
 
 # The traits that no other build has: fewer levels of events, and no journald.
-check-traits: trace-levels
+check-traits: trace-levels ## Before a release: builds with fewer traits
 	@for program in raftd raftctl; do \
 		$(SWIFT) build $(QUICK) --disable-default-traits --scratch-path .build/no-traits --product $$program || exit 1; done
 	@! ldd .build/no-traits/debug/raftd | grep libsystemd || { echo "FAILED: raftd needs libsystemd without Journald"; exit 1; }
 	@BINARIES=.build/no-traits/debug scripts/run-demo.sh
 
 # Checks the metrics of a real cluster with promtool.
-check-metrics: static
+check-metrics: static ## Before a release: the metrics, with promtool
 	@scripts/check-metrics.sh .build/static/release
 
 # Builds and tests the examples that need a web framework. Then kills the leaders of three real processes under as
 # much load as a debug build bears.
-check-servers: deps
+check-servers: deps ## Before a release: the examples with a web framework
 	@$(SWIFT) test $(QUICK) --package-path Examples/Servers
 	@scripts/check-seats.py Examples/Servers/.build/debug/Seats --rate 40
 	@scripts/check-jobs.py Examples/Servers/.build/debug/Jobs
 
 # What needs root: a real systemd and journald, disks that lose power or fill up, parted networks.
-test-system:
+test-system: ## Before a release: real systemd, power failures, full disks, partitions
 	@scripts/test-system.sh --prepare
 	@$(MAKE) --no-print-directory deb
 	@scripts/test-system.sh .build/deb/usr/bin .build/raftd_*.deb
 
 # Builds raftd three times, to see that events below a level are not in it: minutes.
-trace-levels: deps
+trace-levels: deps ## Before a release: builds without the events of low levels
 	@scripts/check-trace-levels.sh
 
 # Counts the instructions of a proposal with tracing and without, under valgrind: minutes.
-trace-cost: deps
+trace-cost: deps ## Speed: measure the cost of tracing
 	@scripts/check-trace-cost.sh
 
 # Counts instructions and allocations of a proposal under valgrind, and compares them with scripts/budget.txt: minutes.
 budget: BUILD := .build
-budget: deps
+budget: deps ## Speed: compare the cost of a write with scripts/budget.txt
 	@scripts/check-budget.sh $(BUILD)
 
 # How large the core is, and how many files one write enters.
@@ -247,11 +258,11 @@ core: deps
 # TABLE=keyvalue is for the key-value store, TABLE=sql for replicated SQLite. ROWS chooses among their rows.
 bench: TABLE := standard
 bench: TRAITS = $(if $(filter sql,$(TABLE)),--traits default$(comma)SQLite)
-bench: deps
+bench: deps ## Speed: measure throughput and latency; TABLE=NAME chooses another table
 	@for program in raftd raft-bench; do $(SWIFT) build -c release $(TRAITS) --product $$program || exit 1; done
 	@.build/release/raft-bench --table $(TABLE) $(if $(ROWS),--rows $(ROWS))
 
-lint:
+lint: ## Every day: check format, imports, words and links
 	@$(SWIFT) format lint --strict --configuration .swift-format --recursive Package.swift \
 		$(wildcard Sources Plugins Tools Examples Tests)
 	@scripts/check-structure.py
@@ -262,32 +273,32 @@ lint:
 		{ echo "Package.swift also runs in the builds of users: begin its variables with SWIFT_RAFT_"; exit 1; }
 
 # One site for all modules, in docs-archive. Its start page is Documentation.docc.
-docs: deps
+docs: deps ## Every day: build the guides and the API as a site
 	@scripts/build-docs.sh docs-archive
 
-release: deps
+release: deps ## Install: build raftd and raftctl with optimisation
 	@$(SWIFT) build -c release --product raftd
 	@$(SWIFT) build -c release --product raftctl
 
 # Builds raftctl, and raftd or another DAEMON, which is a product of the package in the folder PACKAGE.
-static: deps
+static: deps ## Install: build them for hosts without Swift
 	@scripts/sqlite/prepare-static.sh "$(SQLITE)" $(HELD) .build/static/release/raftctl $(PROGRAMS)/release/$(DAEMON)
 	@$(SWIFT) build $(STATIC) $(INSTALLED) --scratch-path .build/static --product raftctl
 	@$(SWIFT) build $(STATIC) $(if $(filter .,$(PACKAGE)),$(INSTALLED)) --package-path $(PACKAGE) --scratch-path $(PROGRAMS) \
 		--product $(DAEMON)
 
 # Installs these programs with their manuals and units.
-install: static
+install: static ## Install: install them below DESTDIR and PREFIX
 	@$(SWIFT) build --package-path .build/static/checkouts/swift-argument-parser --scratch-path .build/manual \
 		--product generate-manual
 	@DESTDIR=$(DESTDIR) PREFIX=$(PREFIX) UNIT_TYPE=$(UNIT_TYPE) MANUAL_DATE=$(MANUAL_DATE) scripts/install-daemon.sh \
 		$(PROGRAMS)/release/$(DAEMON) .build/static/release/raftctl .build/manual/debug/generate-manual
 
 # A Debian package below .build with the same files, for systems without Swift.
-deb:
+deb: ## Install: make a Debian package
 	@rm -rf .build/deb
 	@$(MAKE) --no-print-directory install DESTDIR=$(CURDIR)/.build/deb PREFIX=/usr UNIT_TYPE=notify
 	@scripts/make-deb.sh $(DAEMON) .build/deb .build
 
-deps:
+deps: ## Every day: install missing system libraries
 	@scripts/install-dependencies.sh

@@ -44,7 +44,9 @@ rm -rf "$site"
 docc merge "${archives[@]}" --synthesized-landing-page-name swift-raft --output-path "$site"
 
 # DocC cannot add a start page to a combined site yet. So the page is built separately, and replaces DocC's list of modules.
-convert swift-raft Documentation.docc
+mkdir "$work/start.docc"
+scripts/link-docs.py --start "$work/modules" >"$work/start.docc/Start.md"
+convert swift-raft "$work/start.docc"
 cp "$work/swift-raft.doccarchive/data/documentation/start.json" "$site/data/documentation.json"
 scripts/link-docs.py "$site"
 # The address of the site itself has no page in DocC.

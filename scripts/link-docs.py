@@ -5,8 +5,14 @@ Guides have the relative links and anchors of GitHub, such as `[the mark](Operat
 unchanged, so this script points them to the pages of the site. It also links file names of guides in doc comments, such
 as `Metrics.md`, and "Documentation" at the top of every page, which leads to the start page.
 
-usage: scripts/link-docs.py --check      prints each link that is broken on GitHub, and exits 1 if there is one
-       scripts/link-docs.py DIRECTORY    changes the site in this directory
+The start page is written for GitHub too. DocC makes its navigation only from links of its own, so the site gets a
+translated copy.
+
+usage: scripts/link-docs.py --check            prints each link that is broken on GitHub and each guide that the start
+                                               page lacks, and exits 1 if there is one
+       scripts/link-docs.py --start MODULES    prints the start page for DocC; each line of this file has the name of a
+                                               module and the path of its Documentation.docc
+       scripts/link-docs.py DIRECTORY          changes the site in this directory
 """
 import json
 import pathlib
@@ -15,7 +21,10 @@ import sys
 import urllib.parse
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
+START = ROOT / "Documentation.docc/Start.md"
 ABSOLUTE = re.compile(r"[a-z]+:|/")
+# A line of the start page that lists a guide.
+LISTED = re.compile(r"(?m)^- \[.*?\]\((.*?)\).*")
 
 
 def github_anchor(heading):
@@ -48,12 +57,18 @@ def problem(page, target):
 
 def check():
     pages = [*ROOT.glob("*.md")]
-    for folder in ["Documentation.docc", "Sources", "Plugins", "Tools", "Examples", "Tests"]:
+    for folder in ["Documentation.docc", "Sources", "Plugins", "Tools", "Examples", "Tests", "scripts", "packaging"]:
         pages += (page for page in (ROOT / folder).rglob("*.md") if ".build" not in page.relative_to(ROOT).parts)
+    listed = {(START.parent / path).resolve() for path in LISTED.findall(START.read_text())} | {START}
     failed = False
     for page in sorted(pages):
-        # DocC makes its navigation from the lists below "Topics", and accepts only its own links there.
-        text = blank(r"`[^`\n]*`", prose(page)).split("\n## Topics\n")[0]
+        text = blank(r"`[^`\n]*`", prose(page))
+        if page.read_text().startswith("# ``"):
+            # The page of a module is only for the site. DocC accepts only its own links below "Topics".
+            text = text.split("\n## Topics\n")[0]
+        elif page.parent.suffix == ".docc" and page not in listed:
+            print(f"{page.relative_to(ROOT)}: readers cannot find this guide: list it in {START.relative_to(ROOT)}")
+            failed = True
         for link in re.finditer(r"\]\(([^)\s]+)\)|<(doc:[^>]*)>", text):
             target = link[1] or link[2]
             if why := problem(page, target):
@@ -61,6 +76,20 @@ def check():
                 print(f"{page.relative_to(ROOT)}:{line}: the link {target} {why}")
                 failed = True
     return failed
+
+
+def print_start_page(modules):
+    catalogs = {ROOT / catalog: name for name, catalog in map(str.split, modules.read_text().splitlines())}
+
+    def translate(line):
+        guide = (START.parent / line[1]).resolve()
+        return f"- <doc:/{catalogs[guide.parent]}/{guide.stem}>"
+
+    title, text = LISTED.sub(translate, START.read_text()).split("\n", 1)
+    introduction, groups = text.replace("\n## ", "\n### ").split("\n### ", 1)
+    print(f"{title}\n\n@Metadata {{\n    @TechnologyRoot\n}}\n{introduction}\n## Topics\n\n### {groups}\n### Modules\n")
+    for name in sorted(catalogs.values()):
+        print(f"- <doc:/{name}>")
 
 
 def topic(data, file, kind):
@@ -112,6 +141,12 @@ def link_site(data):
         file.write_text(json.dumps(page))
 
 
-if len(sys.argv) != 2:
-    sys.exit(__doc__)
-sys.exit(check() if sys.argv[1] == "--check" else link_site(pathlib.Path(sys.argv[1], "data")))
+match sys.argv[1:]:
+    case ["--check"]:
+        sys.exit(check())
+    case ["--start", modules]:
+        print_start_page(pathlib.Path(modules))
+    case [site] if not site.startswith("-"):
+        link_site(pathlib.Path(site, "data"))
+    case _:
+        sys.exit(__doc__)
