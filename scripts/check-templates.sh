@@ -24,8 +24,8 @@ for guide in Embedding ThreeHosts; do
     echo "-- the guide $guide"
     rm -rf "$guide"
     mkdir "$guide"
-    # The manifest is the first Swift block of the page.
-    awk '/^```$/ { if (inside) exit } inside { print } /^```swift$/ { inside = 1 }' \
+    # The manifest is the Swift block that begins with the version of the tools.
+    awk '/^\/\/ swift-tools-version/ { inside = 1 } /^```$/ { if (inside) exit } inside { print }' \
         "$package/Sources/RaftCore/Documentation.docc/$guide.md" >"$guide/Package.swift"
     # Building it would compile GRDB or BoringSSL.
     swift package --package-path "$guide" dump-package >/dev/null

@@ -78,7 +78,7 @@ def draw_growth(figure, files):
     figure.suptitle("The cost of a write, with all nodes on one host")
     grid = figure.subplots(2, len(rows), sharex="col", squeeze=False)
     for column, row in zip(grid.T, rows):
-        for axes, key, title in zip(column, ("ops_s", "cpu_us"), ("writes per second", "processor time in µs")):
+        for axes, key, title in zip(column, ("ops_s", "cpu_us"), ("writes per second", "CPU time in µs")):
             for name, file, lines in files:
                 points = sorted({line["details"][row]: line["details"][key] for line in lines if line["row"] == row}.items())
                 axes.plot(*zip(*points), marker="o", label=name or Path(file).stem)

@@ -65,7 +65,7 @@ def show_comparison():
                 rows.append([
                     f"{clients:,}", spread(ours), spread(others), f"{throughput(ours) / throughput(others):.1f}",
                     latency(ours), latency(others), *(f"{cost:,.0f}" for cost in costs), f"{costs[0] / costs[1]:.2f}"])
-            head = [f"{workload}/s", etcd, "ratio", "latency in ms", "etcd", "processor time in µs", "etcd", "ratio"]
+            head = [f"{workload}/s", etcd, "ratio", "latency in ms", "etcd", "CPU time in µs", "etcd", "ratio"]
             table(f"{workload.capitalize()} with {name}", ["clients", *head], rows)
     rows = []
     for workload, name in (("watchers", "one write to 1,000 watchers, until the last one has it"),
@@ -139,8 +139,8 @@ def show_growth():
     describe_host("growth")
     lines = latest("growth")
     draw("growth", lines, "--growth")
-    text.append("![Writes per second and processor time, against keys, size of values and nodes](performance-growth.svg)\n")
-    head = ["clients", "writes/s", "latency in ms", "processor time in µs", "bytes to disk", "leader's memory in MB"]
+    text.append("![Writes per second and CPU time, against keys, size of values and nodes](performance-growth.svg)\n")
+    head = ["clients", "writes/s", "latency in ms", "CPU time in µs", "bytes to disk", "leader's memory in MB"]
     for row, title, name in (("keys", "More keys", "keys"), ("size", "Larger values", "bytes"),
                              ("nodes", "More nodes", "nodes")):
         if runs := [line["details"] for line in lines if line["row"] == row]:
