@@ -78,7 +78,7 @@ let sources: [Target] = [
             "RaftService", "RaftTracingJournald", "RaftMemory", "RaftFiles",
             "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
             nioHTTP1, arguments, lifecycle, signals, logging, yams,
-        ]),
+        ], exclude: ["HTTP/page.js", "HTTP/page.css"]),
     program("raftd", ["RaftCore", "RaftDaemon", "RaftKeyValue", "RaftEtcd", "RaftSQLite"]),
     program(
         "raftctl",

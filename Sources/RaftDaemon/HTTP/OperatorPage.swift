@@ -1,7 +1,8 @@
 /// The page for operators: one document that shows `cluster.json`, and loads nothing else.
 ///
 /// Its content security policy allows only the one script and the one style sheet, whose tags must have no attributes.
-/// `make check-page` tests it in a browser.
+/// They are `page.js` and `page.css`, which `make generate` copies into the program. `make check-page` tests the page
+/// in a browser.
 enum OperatorPage {
     /// The whole document.
     static let html = #"""
