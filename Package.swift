@@ -65,7 +65,7 @@ let sources: [Target] = [
         providers: [.apt(["libsystemd-dev"])]),
 
     // The client, a node in a server, the daemon, and the programs.
-    module("RaftClient", core + sockets + ["CRaftChecksum"]),
+    module("RaftClient", core + sockets + ["RaftFiles", "RaftPlatform", "CRaftChecksum"]),
     module(
         "RaftService",
         core + sockets + [
@@ -88,7 +88,7 @@ let sources: [Target] = [
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
 
-    // Threads, clocks and random numbers.
+    // Threads, clocks, descriptors and random numbers.
     module("RaftPlatform"),
 
     // For tests, ours and those of users.

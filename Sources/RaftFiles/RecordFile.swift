@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import RaftPlatform
 import Synchronization
 
 /// A file of records. After a crash, each record is either complete or missing.
@@ -118,7 +119,7 @@ public final class RecordFile: Sendable {
 
     private static func create(_ path: String, _ records: some Sequence<[UInt8]>) throws -> State {
         var end = UInt64(headerSize)
-        let file = try Descriptor.replacing(path) { file in
+        let file = try StorageFile.replacing(path) { file in
             for record in records {
                 let bytes = frame(UInt64(record.count), record)
                 try bytes.withUnsafeBytes { try file.write($0, at: end) }
@@ -133,7 +134,7 @@ public final class RecordFile: Sendable {
 
     /// Visits all records, and makes them durable.
     private static func reopen(_ path: String, _ visit: (UnsafeRawBufferPointer) throws -> Void) throws -> State {
-        let file = try Descriptor(opening: path, O_RDWR)
+        let file = try StorageFile(opening: path, O_RDWR)
         let size = Int(try file.size())
         let bytes = try [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
             count = try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: 0)

@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftFiles
+import RaftPlatform
 
 /// The options of an LMDB storage. The defaults suit nodes of any size.
 public struct LMDBOptions: Sendable {

@@ -3,6 +3,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 import Synchronization
 
@@ -67,7 +68,7 @@ final class LMDBStorage: CompleteStorage {
         isSalvaging = context.isSalvaging
         let environment = try opening.open(salvaging: context.isSalvaging)
         let groups = try directory.translating { try opening.groups(in: environment) }
-        let size = try Descriptor(opening: directory.environment, O_RDONLY).size()
+        let size = try StorageFile(opening: directory.environment, O_RDONLY).size()
         let space = options.space(around: environment)
         reserve = min(options.reserve, options.maximumMapSize / 4, space.total / 16)
         stateReserve = space.reserve(atMost: context.stateReserve)

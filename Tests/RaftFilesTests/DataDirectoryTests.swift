@@ -1,5 +1,6 @@
 import Glibc
 import RaftMembership
+import RaftPlatform
 import Testing
 
 @testable import RaftCore
@@ -69,7 +70,7 @@ struct DataDirectoryTests {
 
     @Test("A lack of descriptors or memory is not blamed on the file that is read (D3)")
     func lackOfResources() {
-        let codes = [EMFILE, ENFILE, ENOMEM, EIO].map { Descriptor.notOpened("snapshot", O_RDONLY, because: $0).code }
+        let codes = [EMFILE, ENFILE, ENOMEM, EIO].map { StorageFile.notOpened("snapshot", O_RDONLY, because: $0).code }
         #expect(codes == [.refused, .refused, .refused, .io])
     }
 

@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftCrashRecorder
 import RaftMembership
+import RaftPlatform
 import Testing
 
 @testable import RaftFiles
@@ -123,7 +124,7 @@ struct FileMarkStoreTests {
         #expect((isPipe ? mkfifo(trap, 0o600) : symlink(victim, trap)) == 0)
         let error = storageError { try FileMarkStore(at: path).write(Self.mark(1)) }
         #expect(error?.code == .io && error?.message.contains("\(trap) is not a regular file") == true)
-        #expect(try Descriptor(opening: victim, O_RDONLY).size() == 3)
+        #expect(try StorageFile(opening: victim, O_RDONLY).size() == 3)
         #expect(access(path, F_OK) != 0)
     }
 

@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import RaftPlatform
 import Testing
 
 @testable import RaftFiles
@@ -13,7 +14,7 @@ struct GradualRemovalTests {
     init() throws { place = try TestDirectory() }
 
     private func makeFile(size: UInt64 = Self.size) throws -> OpenFile {
-        let file = OpenFile(try Descriptor(opening: path, O_WRONLY | O_CREAT))
+        let file = OpenFile(try StorageFile(opening: path, O_WRONLY | O_CREAT))
         try file.descriptor.resize(to: size)
         return file
     }
@@ -32,7 +33,7 @@ struct GradualRemovalTests {
     func keepsBytes() throws {
         let removal = GradualRemoval {}
         let read = try makeFile()
-        let reader = OpenFile(try Descriptor(opening: path, O_RDONLY))
+        let reader = OpenFile(try StorageFile(opening: path, O_RDONLY))
         unlink(path)
         #expect(!removal.free(read))
         #expect(try reader.descriptor.size() == Self.size)

@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftCrashRecorder
 import RaftMembership
+import RaftPlatform
 import Testing
 
 @testable import RaftFiles
@@ -139,9 +140,9 @@ struct SnapshotFilesTests {
         defer { storage.close() }
         let wanted = try StorageSamples.snapshot(at: 10)
         let part = place.data + "/" + SnapshotFile(.part(wanted.id), of: .first).name
-        try Descriptor(opening: part, O_RDWR | O_CREAT).resize(to: 9000)
+        try StorageFile(opening: part, O_RDWR | O_CREAT).resize(to: 9000)
         #expect(try storage.bodies.resume(wanted, for: .first).size == 3000)
-        #expect(try Descriptor(opening: part, O_RDONLY).size() == 3000)
+        #expect(try StorageFile(opening: part, O_RDONLY).size() == 3000)
     }
 
     @Test("Finishing a body with the description of another snapshot throws 'misuse' (S1)")

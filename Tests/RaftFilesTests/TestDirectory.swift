@@ -2,6 +2,7 @@ import FileStorage
 import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 import Testing
 
 @testable import RaftFiles
@@ -27,14 +28,14 @@ struct TestDirectory {
     func exists(_ name: String) -> Bool { access(data + "/" + name, F_OK) == 0 }
 
     static func bytes(of path: String) throws -> [UInt8] {
-        let file = try Descriptor(opening: path, O_RDONLY)
+        let file = try StorageFile(opening: path, O_RDONLY)
         var bytes = [UInt8](repeating: 0, count: Int(try file.size()))
         _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
         return bytes
     }
 
     static func write(_ bytes: [UInt8], to path: String) throws {
-        let file = try Descriptor(opening: path, O_WRONLY | O_CREAT | O_TRUNC)
+        let file = try StorageFile(opening: path, O_WRONLY | O_CREAT | O_TRUNC)
         try bytes.withUnsafeBytes { try file.write($0, at: 0) }
     }
 }

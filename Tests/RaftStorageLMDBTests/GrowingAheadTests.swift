@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 import Synchronization
 import TestHelpers
@@ -29,7 +30,7 @@ struct GrowingAheadTests {
         return storage
     }
 
-    private var fileSize: UInt64? { try? Descriptor(opening: place.environment, O_RDONLY).size() }
+    private var fileSize: UInt64? { try? StorageFile(opening: place.environment, O_RDONLY).size() }
 
     @Test("Later commits find their room without growing file or map (D4)")
     func ahead() throws {

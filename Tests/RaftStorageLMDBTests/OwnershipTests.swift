@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import TestHelpers
 import Testing
 
@@ -32,7 +33,7 @@ struct OwnershipTests {
         try place.open().close()
         unlink(directory.environment)
         for name in [directory.fresh, directory.repair, directory.dirtyFlag] {
-            _ = try Descriptor(opening: name, O_RDWR | O_CREAT)
+            _ = try StorageFile(opening: name, O_RDWR | O_CREAT)
         }
         try place.open().close()
         #expect(!place.exists("raft.mdb.new") && !place.exists("raft.mdb.repair") && !place.exists("DIRTY"))
@@ -44,7 +45,7 @@ struct OwnershipTests {
     func trap(name: String, isPipe: Bool) throws {
         try place.open().close()
         let victim = place.path + "/victim"
-        _ = try Descriptor(opening: victim, O_RDWR | O_CREAT)
+        _ = try StorageFile(opening: victim, O_RDWR | O_CREAT)
         let trap = place.data + "/" + name
         unlink(trap)
         #expect((isPipe ? mkfifo(trap, 0o600) : symlink(victim, trap)) == 0)
@@ -52,12 +53,12 @@ struct OwnershipTests {
             if name == "DIRTY" { try DataDirectory(place.data).markDirty() } else { _ = try place.open() }
         }
         #expect(error?.code == .io && error?.message == "\(trap) is not a regular file: remove it")
-        #expect(try Descriptor(opening: victim, O_RDONLY).size() == 0)
+        #expect(try StorageFile(opening: victim, O_RDONLY).size() == 0)
     }
 
     @Test("A path that cannot be a directory causes a one-line error")
     func notADirectory() throws {
-        _ = try Descriptor(opening: place.path + "/node", O_RDWR | O_CREAT)
+        _ = try StorageFile(opening: place.path + "/node", O_RDWR | O_CREAT)
         defer { unlink(place.path + "/node") }
         #expect(storageError { _ = try place.open() }?.code == .io)
         #expect(storageError { _ = try LMDBInspection(directory: place.data) }?.code == .io)

@@ -3,6 +3,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import TestHelpers
 import Testing
 
@@ -20,7 +21,7 @@ struct SnapshotTests {
     func missingBody(isMissing: Bool) throws {
         let named = try filled()
         let file = body(of: named)
-        if isMissing { unlink(file) } else { try Descriptor(opening: file, O_WRONLY).resize(to: 5) }
+        if isMissing { unlink(file) } else { try StorageFile(opening: file, O_WRONLY).resize(to: 5) }
         let storage = try place.open()
         #expect(try storage.recover(.first).snapshot == named)
         let error = storageError { try named.verify(try storage.bodies.open(named.id, of: .first)) }
@@ -28,7 +29,7 @@ struct SnapshotTests {
         // Another node may send the same snapshot again.
         try write(named, to: storage)
         try named.verify(try storage.bodies.open(named.id, of: .first))
-        if isMissing { unlink(file) } else { try Descriptor(opening: file, O_WRONLY).resize(to: 5) }
+        if isMissing { unlink(file) } else { try StorageFile(opening: file, O_WRONLY).resize(to: 5) }
         storage.close()
         let group = try #require(try LMDBInspection(directory: place.data).groups.first)
         #expect(!group.isSnapshotIntact && group.damage.first?.reason.contains(file) == true)
@@ -52,7 +53,7 @@ struct SnapshotTests {
     @Test("After a failed write, the snapshot is recovered too (D2)")
     func repaired() throws {
         let named = try filled()
-        _ = try Descriptor(opening: place.data + "/DIRTY", O_RDWR | O_CREAT)
+        _ = try StorageFile(opening: place.data + "/DIRTY", O_RDWR | O_CREAT)
         #expect(try place.recovered().snapshot == named)
         #expect(!place.exists("DIRTY"))
     }
@@ -92,8 +93,8 @@ struct SnapshotTests {
     func inspectedDamage(what: String) throws {
         let file = body(of: try filled())
         switch what {
-        case "changed": try [1].withUnsafeBytes { try Descriptor(opening: file, O_WRONLY).write($0, at: 1234) }
-        case "cut": try Descriptor(opening: file, O_WRONLY).resize(to: 1234)
+        case "changed": try [1].withUnsafeBytes { try StorageFile(opening: file, O_WRONLY).write($0, at: 1234) }
+        case "cut": try StorageFile(opening: file, O_WRONLY).resize(to: 1234)
         default: unlink(file)
         }
         let inspection = try LMDBInspection(directory: place.data)

@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import RaftPlatform
 import RaftTracing
 
 extension CrashCounter {
@@ -7,7 +8,7 @@ extension CrashCounter {
     ///
     /// The file is mapped into memory and never synced: it outlives the process, not the computer.
     static func open(in directory: DataDirectory) throws(StorageError) -> CrashCounter {
-        let file = try Descriptor(opening: directory.path + "/CRASHES", O_RDWR | O_CREAT)
+        let file = try StorageFile(opening: directory.path + "/CRASHES", O_RDWR | O_CREAT)
         file.disableCopyOnWrite()
         // A whole block, allocated now, so that the numbers are also kept when the disk is full.
         let block: UInt64 = 4096

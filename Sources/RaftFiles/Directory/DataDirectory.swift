@@ -1,5 +1,6 @@
 import Glibc
 package import RaftCore
+import RaftPlatform
 
 /// The directory in which a node keeps its data.
 ///
@@ -106,7 +107,7 @@ package struct DataDirectory: Sendable {
     package func synchronize() throws(StorageError) { try Self.synchronize(directory: path) }
 
     private static func synchronize(directory: String) throws(StorageError) {
-        try Descriptor(opening: directory, O_RDONLY | O_DIRECTORY).synchronize()
+        try StorageFile(opening: directory, O_RDONLY | O_DIRECTORY).synchronize()
     }
 
     /// Returns the directory that contains a file.

@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import RaftPlatform
 
 /// A lock that reserves a data directory for one process.
 ///
@@ -17,7 +18,7 @@ package final class DirectoryLock: Sendable {
         case inspect
     }
 
-    private let descriptor: Descriptor
+    private let descriptor: StorageFile
 
     /// Linux's number for a lock that belongs to the open file. Swift does not import the name.
     private static let setOpenFileLock: Int32 = 37
@@ -27,7 +28,7 @@ package final class DirectoryLock: Sendable {
         let path = directory + "/LOCK"
         var flags = purpose == .serve ? O_RDWR | O_CREAT : O_RDWR
         if purpose == .inspect, access(path, W_OK) != 0 { flags = O_RDONLY }
-        descriptor = try Descriptor(opening: path, flags)
+        descriptor = try StorageFile(opening: path, flags)
 
         var request = flock()
         request.l_type = Int16(flags == O_RDONLY ? F_RDLCK : F_WRLCK)
@@ -55,7 +56,7 @@ package final class DirectoryLock: Sendable {
         try directory.checkThatInPlace(descriptor.path, openAs: descriptor.number)
     }
 
-    private static func holder(_ file: borrowing Descriptor) -> String {
+    private static func holder(_ file: borrowing StorageFile) -> String {
         var digits = ""
         withUnsafeTemporaryAllocation(byteCount: 32, alignment: 1) { buffer in
             let count = (try? file.read(into: buffer, at: 0)) ?? 0

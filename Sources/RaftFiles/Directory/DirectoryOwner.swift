@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 package import RaftMembership
+import RaftPlatform
 
 /// The node and cluster that own a data directory. Stored in its file `OWNER` as text: `node 1 of cluster demo`.
 package struct DirectoryOwner: Hashable, Sendable {
@@ -19,7 +20,7 @@ package struct DirectoryOwner: Hashable, Sendable {
     package init?(of directory: DataDirectory) throws {
         let path = Self.file(in: directory)
         guard try directory.exists(path) else { return nil }
-        let file = try Descriptor(opening: path, O_RDONLY)
+        let file = try StorageFile(opening: path, O_RDONLY)
         let size = Int(min(try file.size(), 1 << 17))
         let bytes = try [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
             count = try file.read(into: UnsafeMutableRawBufferPointer(buffer), at: 0)
@@ -45,7 +46,7 @@ package struct DirectoryOwner: Hashable, Sendable {
     /// - Throws: `StorageError` code `foreign` if the directory belongs to another node.
     func claim(_ directory: DataDirectory) throws {
         guard let owner = try DirectoryOwner(of: directory) else {
-            _ = try Descriptor.replacing(Self.file(in: directory)) { file in
+            _ = try StorageFile.replacing(Self.file(in: directory)) { file in
                 try Array(text.utf8).withUnsafeBytes { try file.write($0, at: 0) }
             }
             return

@@ -1,5 +1,6 @@
 import Glibc
 package import RaftCore
+import RaftPlatform
 import Synchronization
 
 /// Stores a node's mark in a file. If possible the file is beside the data directory, so that the mark survives when
@@ -64,7 +65,7 @@ package final class FileMarkStore: MarkStore {
 
     package func read() throws -> NodeMark? {
         guard access(location, F_OK) == 0 || errno != ENOENT else { return nil }
-        let file = try Descriptor(opening: location, O_RDONLY)
+        let file = try StorageFile(opening: location, O_RDONLY)
         // One more byte than expected reveals a file that is too long.
         var bytes = [UInt8](repeating: 0, count: Self.fileSize + 1)
         var count = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
@@ -100,21 +101,21 @@ package final class FileMarkStore: MarkStore {
     /// Writes a new file, and keeps it open for later marks.
     private func replace(with bytes: [UInt8]) throws {
         // The rename would also replace /dev/null.
-        try Descriptor.checkPlain(location)
+        try StorageFile.checkPlain(location)
         let file: OpenFile
         let content = bytes + [UInt8](repeating: 0, count: Self.fileSize - bytes.count)
         do {
             file = OpenFile(
-                try Descriptor.replacing(location) { new in
+                try StorageFile.replacing(location) { new in
                     new.disableCopyOnWrite()
                     try content.withUnsafeBytes { try new.write($0, at: 0) }
                 })
         } catch let error as StorageError where error.code == .full && access(location, F_OK) == 0 {
             // A vote must be possible on a full disk (rule D4).
-            file = OpenFile(try Descriptor(opening: location, O_WRONLY))
+            file = OpenFile(try StorageFile(opening: location, O_WRONLY))
             try file.write(bytes)
             // The name may not be durable yet if an earlier process was killed while it replaced the file.
-            try Descriptor(opening: directory, O_RDONLY | O_DIRECTORY).synchronize()
+            try StorageFile(opening: directory, O_RDONLY | O_DIRECTORY).synchronize()
         }
         current.withLock { $0 = file }
     }

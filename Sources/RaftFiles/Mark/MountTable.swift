@@ -1,4 +1,5 @@
 import Glibc
+import RaftPlatform
 
 /// The mounts visible to this process, as listed in `/proc/self/mountinfo`.
 struct MountTable {
@@ -25,7 +26,7 @@ struct MountTable {
 
     /// Reads a file that does not report its size.
     private static func content(of path: String) throws -> String {
-        let file = try Descriptor(opening: path, O_RDONLY)
+        let file = try StorageFile(opening: path, O_RDONLY)
         var text: [UInt8] = []
         var piece = [UInt8](repeating: 0, count: 1 << 16)
         while true {

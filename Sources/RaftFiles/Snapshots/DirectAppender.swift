@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import RaftPlatform
 
 /// Appends to a file in whole blocks that bypass the page cache (`O_DIRECT`).
 ///
@@ -20,7 +21,7 @@ struct DirectAppender: ~Copyable, @unchecked Sendable {
     deinit { block.deallocate() }
 
     /// Appends to a file that was empty at first. After an error its content is unknown.
-    mutating func append(_ bytes: UnsafeRawBufferPointer, to file: borrowing Descriptor) throws(StorageError) {
+    mutating func append(_ bytes: UnsafeRawBufferPointer, to file: borrowing StorageFile) throws(StorageError) {
         let start = bytes.prefix(max(0, Self.blockBytes - Int(written)))
         try file.write(UnsafeRawBufferPointer(rebasing: start), at: written)
         written += UInt64(start.count)
@@ -35,7 +36,7 @@ struct DirectAppender: ~Copyable, @unchecked Sendable {
     }
 
     /// Writes the bytes that wait. Call it after the last `append`.
-    mutating func flush(to file: borrowing Descriptor) throws(StorageError) {
+    mutating func flush(to file: borrowing StorageFile) throws(StorageError) {
         let bytes = UnsafeRawBufferPointer(rebasing: block[..<waiting])
         isDirect = isDirect && waiting == Self.blockBytes && writeDirectly(bytes, to: file)
         // If the disk has a real fault, this write or the next sync reports it.
@@ -45,7 +46,7 @@ struct DirectAppender: ~Copyable, @unchecked Sendable {
     }
 
     /// Returns whether `bytes` were written.
-    private func writeDirectly(_ bytes: UnsafeRawBufferPointer, to file: borrowing Descriptor) -> Bool {
+    private func writeDirectly(_ bytes: UnsafeRawBufferPointer, to file: borrowing StorageFile) -> Bool {
         let flags = fcntl(file.number, F_GETFL)
         guard flags >= 0, fcntl(file.number, F_SETFL, flags | __O_DIRECT) == 0 else { return false }
         defer { _ = fcntl(file.number, F_SETFL, flags) }

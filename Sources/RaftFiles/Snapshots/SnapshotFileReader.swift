@@ -1,13 +1,14 @@
 import Glibc
 package import RaftCore
+import RaftPlatform
 
 /// Reads a finished body. Keeps the file open, so that it stays readable after its name is removed.
 package final class SnapshotFileReader: SnapshotReader {
-    private let file: Descriptor
+    private let file: StorageFile
     private let size: UInt64
 
     /// - Throws: `StorageError` code `damaged` if the file does not have `size` bytes.
-    package init(_ file: consuming Descriptor, size: UInt64) throws(StorageError) {
+    package init(_ file: consuming StorageFile, size: UInt64) throws(StorageError) {
         let found = try file.size()
         guard found == size else {
             throw StorageError(.damaged, "\(file.path) is damaged: it has \(found) bytes instead of \(size)")

@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 import Synchronization
 
 /// Writes the body of a snapshot by appending to its file.
@@ -23,13 +24,13 @@ final class SnapshotFileWriter: SnapshotWriter {
     private static let pushStep: UInt64 = 2 << 20
     private static let syncStep: UInt64 = 16 << 20
 
-    private let descriptor: Descriptor
+    private let descriptor: StorageFile
     private let file: SnapshotFile
     private let directory: DataDirectory
     private let state: Mutex<State>
 
     /// - Parameter size: The number of bytes already in the file.
-    init(_ descriptor: consuming Descriptor, _ file: SnapshotFile, in directory: DataDirectory, size: UInt64 = 0) {
+    init(_ descriptor: consuming StorageFile, _ file: SnapshotFile, in directory: DataDirectory, size: UInt64 = 0) {
         self.descriptor = descriptor
         self.file = file
         self.directory = directory

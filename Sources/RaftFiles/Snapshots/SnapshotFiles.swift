@@ -1,6 +1,7 @@
 import Glibc
 package import RaftCore
 import RaftMembership
+import RaftPlatform
 import Synchronization
 
 /// Stores bodies of snapshots as plain files in the data directory. `SnapshotFile` describes their names.
@@ -32,7 +33,7 @@ final class SnapshotFiles: SnapshotStore {
         let file = SnapshotFile(.building, of: group)
         let path = directory.path(of: file)
         try directory.remove(path)
-        return SnapshotFileWriter(try Descriptor(opening: path, O_WRONLY | O_CREAT | O_EXCL), file, in: directory)
+        return SnapshotFileWriter(try StorageFile(opening: path, O_WRONLY | O_CREAT | O_EXCL), file, in: directory)
     }
 
     func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter {
@@ -41,7 +42,7 @@ final class SnapshotFiles: SnapshotStore {
         for other in try directory.snapshotFiles(of: group) where other.isPart && other != file {
             try directory.remove(directory.path(of: other))
         }
-        let part = try Descriptor(opening: directory.path(of: file), O_WRONLY | O_CREAT)
+        let part = try StorageFile(opening: directory.path(of: file), O_WRONLY | O_CREAT)
         var size = try part.size()
         if size > snapshot.size {
             try part.resize(to: snapshot.size)
@@ -57,7 +58,7 @@ final class SnapshotFiles: SnapshotStore {
             guard try directory.exists(path) else {
                 throw StorageError(.missing, "group \(group) has no snapshot \(snapshot): \(path) does not exist")
             }
-            return try SnapshotFileReader(Descriptor(opening: path, O_RDONLY), size: snapshot.size)
+            return try SnapshotFileReader(StorageFile(opening: path, O_RDONLY), size: snapshot.size)
         }
     }
 
@@ -97,7 +98,7 @@ final class SnapshotFiles: SnapshotStore {
                 guard let id = file.id, id != named.id, isDue(id.last.index, named.last.index) else { continue }
                 let path = directory.path(of: file)
                 let large =
-                    id.size > GradualRemoval.smallSize ? try? OpenFile(Descriptor(opening: path, O_WRONLY)) : nil
+                    id.size > GradualRemoval.smallSize ? try? OpenFile(StorageFile(opening: path, O_WRONLY)) : nil
                 names.withLock { _ in try? directory.remove(path) }
                 if let large { removal.free(large) }
             }

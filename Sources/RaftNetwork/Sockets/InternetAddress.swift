@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 package import RaftCore
+import RaftPlatform
 
 /// TCP sockets. Rule N3 allows them only with TLS, or if the options say so.
 package enum InternetAddress {

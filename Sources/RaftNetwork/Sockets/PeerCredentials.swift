@@ -1,5 +1,6 @@
 import Glibc
 package import NIOCore
+package import RaftPlatform
 
 /// The process at the other end of a Unix domain socket, as the kernel knew it when the connection was made (rule N3).
 ///

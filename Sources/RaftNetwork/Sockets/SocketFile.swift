@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import RaftCore
+import RaftPlatform
 import Synchronization
 
 /// A socket file and the lock under which it was made.

@@ -2,6 +2,7 @@ import Glibc
 package import NIOCore
 import NIOPosix
 package import RaftCore
+import RaftPlatform
 package import RaftTracing
 
 /// Opens listening sockets, for members and for clients.

@@ -1,5 +1,6 @@
 package import Glibc
 package import RaftCore
+package import RaftPlatform
 
 /// A `sockaddr_un` with its exact length. The length ends an abstract name: zeros behind it would be part of the name.
 /// systemd and socat do the same.

@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import RaftPlatform
 
 /// The bytes of the files of a certificate.
 struct FileContents: Equatable, Sendable {
@@ -19,19 +20,14 @@ struct FileContents: Equatable, Sendable {
 
     private static func read(_ path: String, _ kind: String) throws(TransportError) -> [UInt8] {
         func wrong(_ why: String) -> TransportError { TransportError("\(kind) \(path) cannot be read: \(why)") }
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw wrong(String(cString: strerror(errno))) }
-        defer { close(file) }
-        var bytes: [UInt8] = []
-        var piece = [UInt8](repeating: 0, count: 16 << 10)
-        while true {
-            let count = Glibc.read(file, &piece, piece.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else { throw wrong(String(cString: strerror(errno))) }
-            if count == 0 { break }
-            bytes += piece[..<count]
-            guard bytes.count <= largest else { throw wrong("it is larger than \(largest) bytes") }
+        let bytes: [UInt8]
+        do {
+            // Symbolic links are followed: Kubernetes mounts secrets that way.
+            bytes = try Descriptor<SystemError>(path: path, flags: O_RDONLY).read(at: nil, count: largest + 1)
+        } catch {
+            throw wrong("\(error)")
         }
+        guard bytes.count <= largest else { throw wrong("it is larger than \(largest) bytes") }
         guard !bytes.isEmpty else { throw wrong("it is empty") }
         return bytes
     }

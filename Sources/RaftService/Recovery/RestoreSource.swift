@@ -1,6 +1,7 @@
 import Glibc
 import RaftClient
 import RaftFiles
+import RaftPlatform
 
 /// A verified file with the state for a new cluster.
 package struct RestoreSource {
@@ -45,7 +46,7 @@ package struct RestoreSource {
         snapshot = Snapshot(
             last: id.last, cluster: ClusterID(high: 0, low: 0), configuration: configuration, size: id.size,
             checksum: id.checksum)
-        body = try SnapshotFileReader(Descriptor(opening: path, O_RDONLY), size: id.size)
+        body = try SnapshotFileReader(StorageFile(opening: path, O_RDONLY), size: id.size)
         fileBytes = id.size
         cluster = "unknown"
         try snapshot.verify(body)

@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftFiles
+import RaftPlatform
 
 // The files of an LMDB storage in the node's data directory:
 //
@@ -35,7 +36,7 @@ extension DataDirectory {
 
     /// Marks the environment as not to be trusted (rule D2). On a failing disk, the mark may not be durable.
     func markDirty() throws(StorageError) {
-        let flag = try Descriptor(opening: dirtyFlag, O_RDWR | O_CREAT)
+        let flag = try StorageFile(opening: dirtyFlag, O_RDWR | O_CREAT)
         try flag.synchronize()
         try synchronize()
     }

@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftFiles
+import RaftPlatform
 import RaftTracing
 
 /// Opens the environment in a data directory, after checking or repairing it.
@@ -16,7 +17,7 @@ struct DirectoryOpening {
         try directory.remove(directory.fresh)
         try directory.remove(directory.repair)
         // LMDB would follow links here.
-        try Descriptor.checkPlain(directory.environment)
+        try StorageFile.checkPlain(directory.environment)
         if try !directory.exists(directory.environment) {
             if let loss = try directory.lossOfEnvironment() { throw StorageError(.damaged, loss) }
             try create()
@@ -52,14 +53,14 @@ struct DirectoryOpening {
 
     /// Creates an environment under a temporary name first, so that a file called `raft.mdb` is always complete.
     private func create() throws {
-        try Descriptor(opening: directory.fresh, O_RDWR | O_CREAT).disableCopyOnWrite()
+        try StorageFile(opening: directory.fresh, O_RDWR | O_CREAT).disableCopyOnWrite()
         try directory.translating {
             let environment = try openEnvironment(directory.fresh, .readWrite, used: 0)
             try environment.write { transaction in
                 try transaction.put(Schema.encodedVersion, as: Schema.format, in: transaction.openMain())
             }
         }
-        try Descriptor(opening: directory.fresh, O_RDWR).synchronize()
+        try StorageFile(opening: directory.fresh, O_RDWR).synchronize()
         try directory.install(directory.fresh)
     }
 
@@ -135,7 +136,7 @@ struct DirectoryOpening {
     /// Copies the live data of an open environment to a new file, and opens that. It has a temporary name, and must be
     /// renamed to `raft.mdb`.
     func compact(_ environment: LMDBEnvironment) throws -> LMDBEnvironment {
-        let file = try Descriptor(opening: directory.fresh, O_RDWR | O_CREAT | O_TRUNC)
+        let file = try StorageFile(opening: directory.fresh, O_RDWR | O_CREAT | O_TRUNC)
         file.disableCopyOnWrite()
         try directory.translating { try environment.copy(to: file.number) }
         try file.synchronize()

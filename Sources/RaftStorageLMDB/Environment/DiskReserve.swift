@@ -1,5 +1,6 @@
 import CLMDB
 import Glibc
+import RaftPlatform
 
 /// Disk space allocated to the environment's file ahead of need (rule D4).
 ///

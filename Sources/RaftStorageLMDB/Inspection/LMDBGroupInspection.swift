@@ -2,6 +2,7 @@ import Glibc
 package import RaftCore
 import RaftFiles
 package import RaftMembership
+import RaftPlatform
 
 /// The verified content of one group in a data directory. See ``LMDBInspection``.
 package struct LMDBGroupInspection: Hashable, Sendable {
@@ -94,7 +95,7 @@ package struct LMDBGroupInspection: Hashable, Sendable {
     private mutating func verify(_ snapshot: Snapshot, in directory: DataDirectory) {
         let file = directory.path(of: SnapshotFile(.finished(snapshot.id), of: group))
         do {
-            try snapshot.verify(SnapshotFileReader(Descriptor(opening: file, O_RDONLY), size: snapshot.size))
+            try snapshot.verify(SnapshotFileReader(StorageFile(opening: file, O_RDONLY), size: snapshot.size))
             isSnapshotIntact = true
         } catch {
             note(nil, "\(file): \(error)")

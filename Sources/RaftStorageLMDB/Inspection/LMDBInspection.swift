@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 package import RaftMembership
+import RaftPlatform
 
 /// The verified content of a data directory.
 ///
@@ -53,7 +54,7 @@ package struct LMDBInspection: Hashable, Sendable {
         let lock = isShared ? try DirectoryLock(directory: directory.path, for: .inspect) : nil
         defer { withExtendedLifetime(lock) {} }
         isDirty = try directory.exists(directory.dirtyFlag)
-        fileBytes = Int(try Descriptor(opening: directory.environment, O_RDONLY).size())
+        fileBytes = Int(try StorageFile(opening: directory.environment, O_RDONLY).size())
         do {
             let file = try PageFile(opening: directory.environment)
             usedBytes = Int(file.usedBytes)

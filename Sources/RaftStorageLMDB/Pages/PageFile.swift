@@ -1,26 +1,27 @@
 import Glibc
 import RaftCore
 import RaftFiles
+import RaftPlatform
 
 /// An environment's file, read page by page with plain reads.
 ///
 /// LMDB maps the file into memory. There, a page that is missing or unreadable raises a signal that ends the process. A
 /// plain read returns an error instead, so every page is checked here before LMDB opens the file.
 struct PageFile: ~Copyable {
-    let file: Descriptor
+    let file: StorageFile
     /// The newer of the two meta pages, which LMDB will use.
     let meta: MetaPage
 
     /// - Throws: `StorageError` code `damaged` if the file is not an environment, or is shorter than its meta page
     ///   says.
     init(opening path: String) throws {
-        let file = try Descriptor(opening: path, O_RDONLY)
+        let file = try StorageFile(opening: path, O_RDONLY)
         let meta = try Self.newerMeta(of: file)
         self.meta = meta
         self.file = file
     }
 
-    private static func newerMeta(of file: borrowing Descriptor) throws -> MetaPage {
+    private static func newerMeta(of file: borrowing StorageFile) throws -> MetaPage {
         let size = try file.size()
         var metas: [MetaPage] = []
         // The second meta page starts after the first, whose size is known only once the first is read.
@@ -70,7 +71,7 @@ struct PageFile: ~Copyable {
     /// page on disk still refers to would destroy the file. Afterwards disk and cache agree, and everything that the
     /// meta pages refer to was synced before they were first written.
     func settleMetaPages() throws {
-        let target = try Descriptor(opening: file.path, O_RDWR | O_DSYNC)
+        let target = try StorageFile(opening: file.path, O_RDWR | O_DSYNC)
         for page in 0..<UInt64(2) {
             var bytes = [UInt8](repeating: 0, count: meta.pageSize)
             try bytes.withUnsafeMutableBytes { try read(page, into: $0) }
@@ -81,7 +82,7 @@ struct PageFile: ~Copyable {
     /// Copies all pages in use to a new file at `path`, and syncs it.
     /// - Parameter progressed: Called after each piece.
     func copy(to path: String, progressed: () -> Void) throws {
-        let target = try Descriptor(opening: path, O_RDWR | O_CREAT | O_TRUNC)
+        let target = try StorageFile(opening: path, O_RDWR | O_CREAT | O_TRUNC)
         target.disableCopyOnWrite()
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
         var offset: UInt64 = 0

@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftFiles
+import RaftPlatform
 
 /// The file `raft.journal`, in which one write makes a commit durable (rules D7, D8).
 ///
@@ -28,7 +29,7 @@ final class WriteAheadLog: @unchecked Sendable {
     let environment: UInt64
     /// The number of blocks.
     let blocks: Int
-    private let file: Descriptor
+    private let file: StorageFile
     /// The records whose blocks must not be used again, oldest first.
     private var records: [Record] = []
     /// The block after the last record.
@@ -36,7 +37,7 @@ final class WriteAheadLog: @unchecked Sendable {
     /// The memory of the last record, for the next one.
     private var buffer: [UInt8] = []
 
-    private init(_ file: consuming Descriptor, environment: UInt64, blocks: Int) {
+    private init(_ file: consuming StorageFile, environment: UInt64, blocks: Int) {
         self.file = file
         self.environment = environment
         self.blocks = blocks
@@ -46,7 +47,7 @@ final class WriteAheadLog: @unchecked Sendable {
     /// twice as much while a file grows.
     /// - Throws: `StorageError`; code `full` or `refused` if there is no new file.
     static func create(at path: String, environment: UInt64, blocks: Int) throws -> WriteAheadLog {
-        let file = try Descriptor.replacing(path) { file in
+        let file = try StorageFile.replacing(path) { file in
             file.disableCopyOnWrite()
             let zeros = [UInt8](repeating: 0, count: 256 * blockSize)
             for start in stride(from: 0, to: blocks, by: 256) {
@@ -63,9 +64,9 @@ final class WriteAheadLog: @unchecked Sendable {
     /// Opens the write-ahead log of an environment. Returns nil if it is missing, was cut, or belongs to another one.
     static func open(at path: String, environment: UInt64) throws -> WriteAheadLog? {
         // Not from `access`, which would follow a link.
-        try Descriptor.checkPlain(path)
+        try StorageFile.checkPlain(path)
         guard access(path, F_OK) == 0 else { return nil }
-        let file = try Descriptor(opening: path, O_RDWR)
+        let file = try StorageFile(opening: path, O_RDWR)
         let blocks = Int(try file.size()) / blockSize
         let expected = header(environment, blocks: blocks)
         var found = [UInt8](repeating: 0, count: expected.count)

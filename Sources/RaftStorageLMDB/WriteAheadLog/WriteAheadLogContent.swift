@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftFiles
+import RaftPlatform
 
 /// The commits that only the write-ahead log has, as far as they can be read (rule D11). `WriteAheadLog` describes the
 /// file.
@@ -24,12 +25,12 @@ struct WriteAheadLogContent {
         last = note.record
         environment = note.environment
         // Not from `access`, which would follow a link.
-        try Descriptor.checkPlain(path)
+        try StorageFile.checkPlain(path)
         guard access(path, F_OK) == 0 else {
             damage = "\(path) is missing, and it may have had acknowledged writes: put it back if it still exists"
             return
         }
-        let file = try Descriptor(opening: path, O_RDONLY)
+        let file = try StorageFile(opening: path, O_RDONLY)
         let blocks = Int(try file.size()) / WriteAheadLog.blockSize
         var bytes = [UInt8](repeating: 0, count: blocks * WriteAheadLog.blockSize)
         var failure: (any Error)?

@@ -6,6 +6,7 @@ import RaftDaemon
 import RaftFiles
 import RaftKeyValue
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 import TestHelpers
 import Testing
@@ -40,7 +41,7 @@ struct HarmedSnapshotTests {
     }
 
     private func spoil(_ file: URL) throws {
-        try [UInt8(0)].withUnsafeBytes { try Descriptor(opening: file.path(), O_WRONLY).write($0, at: 0) }
+        try [UInt8(0)].withUnsafeBytes { try StorageFile(opening: file.path(), O_WRONLY).write($0, at: 0) }
     }
 
     @Test("A file that was removed is written again, although nothing reads it (D3)")

@@ -2,6 +2,7 @@ import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 import TestHelpers
 import Testing
@@ -46,7 +47,7 @@ extension TemporaryDirectory {
     func exists(_ name: String) -> Bool { access(data + "/" + name, F_OK) == 0 }
 
     func bytes() throws -> [UInt8] {
-        let file = try Descriptor(opening: environment, O_RDONLY)
+        let file = try StorageFile(opening: environment, O_RDONLY)
         var bytes = [UInt8](repeating: 0, count: Int(try file.size()))
         _ = try bytes.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
         return bytes
@@ -54,7 +55,7 @@ extension TemporaryDirectory {
 
     /// Replaces the LMDB file with `bytes`.
     func replace(with bytes: [UInt8]) throws {
-        let file = try Descriptor(opening: environment, O_RDWR | O_CREAT | O_TRUNC)
+        let file = try StorageFile(opening: environment, O_RDWR | O_CREAT | O_TRUNC)
         try bytes.withUnsafeBytes { try file.write($0, at: 0) }
     }
 }

@@ -1,12 +1,11 @@
 package import Glibc
 package import RaftCore
+package import RaftPlatform
 
-/// An open file or directory that is closed when it goes out of scope.
-package struct Descriptor: ~Copyable {
-    package let number: Int32
-    /// The path, for error messages.
-    package private(set) var path: String
+/// An open file or directory whose calls throw `StorageError`.
+package typealias StorageFile = Descriptor<StorageError>
 
+extension StorageFile {
     /// Opens a plain file, or a directory if `flags` has `O_DIRECTORY`. Refuses everything else: where other users may
     /// write, a symbolic link could lead to any file, and a pipe could block for ever.
     /// - Throws: `StorageError` code `io`, `full` if there is no room to create the file, or `refused` if the process
@@ -24,11 +23,8 @@ package struct Descriptor: ~Copyable {
             close(number)
             throw Self.notPlain(path)
         }
-        self.number = number
-        self.path = path
+        self.init(owning: number, path: path)
     }
-
-    deinit { close(number) }
 
     /// Returns the error for a file that was not opened. A lack of resources says nothing about the file, but a start
     /// takes a snapshot with an error of code `io` for damaged (rule D3).
@@ -43,8 +39,8 @@ package struct Descriptor: ~Copyable {
     /// - Throws: `StorageError` code `full` if there was no room for a new file, or `refused` if it could not be
     ///   opened. The old one is then still in place.
     package static func replacing(
-        _ path: String, _ write: (borrowing Descriptor) throws -> Void
-    ) throws -> Descriptor {
+        _ path: String, _ write: (borrowing StorageFile) throws -> Void
+    ) throws -> StorageFile {
         let fresh = path + ".new"
         // Opened before the rename, because a failure afterwards would come too late.
         let directory = try openForReplacement(DataDirectory.parent(of: path), O_RDONLY | O_DIRECTORY)
@@ -68,9 +64,9 @@ package struct Descriptor: ~Copyable {
     }
 
     /// Opens a file or directory while the old file is still in place.
-    private static func openForReplacement(_ path: String, _ flags: Int32) throws(StorageError) -> Descriptor {
+    private static func openForReplacement(_ path: String, _ flags: Int32) throws(StorageError) -> StorageFile {
         do {
-            return try Descriptor(opening: path, flags)
+            return try StorageFile(opening: path, flags)
         } catch {
             throw StorageError(error.code == .full ? .full : .refused, error.message)
         }
@@ -88,39 +84,6 @@ package struct Descriptor: ~Copyable {
         StorageError(.io, "\(path) is not a regular file: remove it")
     }
 
-    package func size() throws(StorageError) -> UInt64 {
-        var status = stat()
-        guard fstat(number, &status) == 0 else { throw StorageError(system: errno, "access", path) }
-        return UInt64(status.st_size)
-    }
-
-    /// Reads from `offset` until `buffer` is full or the file ends. Returns the number of bytes read.
-    package func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(StorageError) -> Int {
-        var done = 0
-        while done < buffer.count, let base = buffer.baseAddress {
-            let count = pread(number, base + done, buffer.count - done, off_t(offset) + off_t(done))
-            if count == 0 { break }
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw StorageError(system: errno, "read", path)
-            }
-            done += count
-        }
-        return done
-    }
-
-    package func write(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError) {
-        var done = 0
-        while done < buffer.count, let base = buffer.baseAddress {
-            let count = pwrite(number, base + done, buffer.count - done, off_t(offset) + off_t(done))
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw StorageError(system: errno, "write", path)
-            }
-            done += count
-        }
-    }
-
     /// Asks the file system to overwrite this empty file in place (`chattr +C`). Otherwise btrfs needs free space for
     /// every write, also within allocated space (rule D4). Other file systems refuse the request, which is ignored.
     package func disableCopyOnWrite() {
@@ -132,34 +95,16 @@ package struct Descriptor: ~Copyable {
         flags |= 0x80_0000
         _ = ioctl(number, setFlags, &flags)
     }
-
-    /// Cuts the file to `size` bytes, or extends it with zeros.
-    package func resize(to size: UInt64) throws(StorageError) {
-        while ftruncate(number, off_t(size)) != 0 {
-            guard errno == EINTR else { throw StorageError(system: errno, "resize", path) }
-        }
-    }
-
-    /// Makes the content durable, and the metadata that is needed to read it.
-    package func synchronizeData() throws(StorageError) {
-        guard fdatasync(number) == 0 else { throw StorageError(system: errno, "sync", path) }
-    }
-
-    /// Makes the content and all metadata durable.
-    package func synchronize() throws(StorageError) {
-        guard fsync(number) == 0 else { throw StorageError(system: errno, "sync", path) }
-    }
 }
 
 /// A file that stays open as long as this object is referenced.
 final class OpenFile: Sendable {
-    let descriptor: Descriptor
+    let descriptor: StorageFile
 
-    init(_ descriptor: consuming Descriptor) { self.descriptor = descriptor }
+    init(_ descriptor: consuming StorageFile) { self.descriptor = descriptor }
 }
 
-extension StorageError {
-    /// An error of the system from trying to `action` the file at `path`.
+extension StorageError: FileError {
     package init(system code: Int32, _ action: String, _ path: String) {
         let why = String(cString: strerror(code))
         self.init(
