@@ -58,7 +58,7 @@ let sources: [Target] = [
     module("RaftNetwork", core + ["RaftPlatform", nioCore, nioPosix] + nioSSL),
 
     // Observation.
-    module("RaftTracing", ["RaftPlatform", logging, tracing]),
+    module("RaftTracing", ["RaftCoding", "RaftPlatform", logging, tracing]),
     module("RaftTracingJournald", ["RaftTracing", "RaftPlatform"], c: "CSystemd", if: "Journald"),
     .systemLibrary(
         name: "CSystemd", path: "Sources/RaftTracingJournald/CSystemd", pkgConfig: "libsystemd",

@@ -47,7 +47,7 @@ struct KeyValueSnapshot: SnapshotView {
         if retention.sweepAt != nil { flags.insert(.sweep) }
         if machine.restartedAt > 0 { flags.insert(.restarted) }
         if !machine.gateways.isEmpty { flags.insert(.gateways) }
-        var head = KeyValueWriter(capacity: 512)
+        var head = ByteWriter(capacity: 512)
         head.write(Self.version)
         head.write(flags.rawValue)
         head.write(retention.limits)
@@ -59,7 +59,7 @@ struct KeyValueSnapshot: SnapshotView {
 
         try Self.write(machine.state, to: sink)
         if flags.contains(.gateways) {
-            var list = KeyValueWriter(capacity: 256)
+            var list = ByteWriter(capacity: 256)
             list.writeCount(machine.gateways.count)
             for gateway in machine.gateways { list.write(gateway) }
             try sink.write(UInt32(list.bytes.count))
@@ -142,7 +142,7 @@ struct KeyValueSnapshot: SnapshotView {
 
     private static func readGateways(from source: SnapshotSource) throws -> [GatewayAddresses] {
         try source.read(Int(try source.read(UInt32.self))).withUnsafeBytes { bytes in
-            var reader = KeyValueReader(bytes)
+            var reader = ByteReader(bytes)
             var gateways = [GatewayAddresses]()
             do {
                 for _ in 0..<(try reader.read(UInt32.self)) { try gateways.publish(try reader.readGateway()) }

@@ -1,3 +1,5 @@
+import RaftCore
+
 // The format of commands and queries. An encoder refuses what a decoder would refuse, so such a command never reaches
 // the log. All other faults of a request are refusals of the state machine.
 
@@ -5,7 +7,7 @@ extension KeyValueCommand {
     /// Returns the command as it is stored in the log.
     /// - Throws: ``KeyValueError`` if a key, a value or a list is longer than ``KeyValueLimits`` allow.
     public func encoded() throws(KeyValueError) -> [UInt8] {
-        var writer: KeyValueWriter
+        var writer: ByteWriter
         switch self {
         case .put(let put):
             writer = KeyValueFormat.writer(kind: 1, capacity: 15 + put.key.count + put.value.count)
@@ -45,7 +47,7 @@ extension KeyValueCommand {
     /// Decodes a command. The result depends on the bytes alone.
     /// - Throws: ``KeyValueError`` if `bytes` are not exactly one command.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(KeyValueError) {
-        self = try KeyValueFormat.read(bytes) { kind, reader throws(KeyValueError) in
+        self = try KeyValueFormat.read(bytes) { kind, reader in
             switch kind {
             case 1: return .put(try reader.readPut())
             case 2: return .delete(try reader.readDelete())
@@ -57,7 +59,7 @@ extension KeyValueCommand {
             case 8: return .setLimits(try reader.readLimits())
             case 9: return .tick
             case 14: return .publish(try reader.readGateway())
-            default: throw .unknownKind(kind)
+            default: throw KeyValueError.unknownKind(kind)
             }
         }
     }
@@ -67,7 +69,7 @@ extension KeyValueQuery {
     /// Returns the query as a client sends it.
     /// - Throws: ``KeyValueError`` if a key, a value or a list is longer than ``KeyValueLimits`` allow.
     public func encoded() throws(KeyValueError) -> [UInt8] {
-        var writer: KeyValueWriter
+        var writer: ByteWriter
         switch self {
         case .range(let range):
             writer = KeyValueFormat.writer(kind: 1, capacity: 62 + range.span.key.count + range.span.rangeEnd.count)
@@ -93,7 +95,7 @@ extension KeyValueQuery {
     /// Decodes a query.
     /// - Throws: ``KeyValueError`` if `bytes` are not exactly one query.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(KeyValueError) {
-        self = try KeyValueFormat.read(bytes) { kind, reader throws(KeyValueError) in
+        self = try KeyValueFormat.read(bytes) { kind, reader in
             switch kind {
             case 1: return .range(try reader.readRange())
             case 2: return .transaction(try reader.readTransaction())
@@ -101,13 +103,13 @@ extension KeyValueQuery {
             case 4: return .leases(after: try reader.readLeaseID())
             case 5: return .status
             case 6: return .watch(try reader.readWatch())
-            default: throw .unknownKind(kind)
+            default: throw KeyValueError.unknownKind(kind)
             }
         }
     }
 }
 
-extension KeyValueWriter {
+extension ByteWriter {
     mutating func write(_ span: KeySpan) throws(KeyValueError) {
         try KeyValueLimits.check(bound: max(span.key.count, span.rangeEnd.count))
         writeKey(span.key)
@@ -214,22 +216,22 @@ extension KeyValueWriter {
     }
 }
 
-extension KeyValueReader {
-    mutating func readSpan() throws(KeyValueError) -> KeySpan {
+extension ByteReader {
+    mutating func readSpan() throws -> KeySpan {
         KeySpan(key: try readBound(), rangeEnd: try readBound())
     }
 
-    mutating func readLimits() throws(KeyValueError) -> KeyValueLimits {
+    mutating func readLimits() throws -> KeyValueLimits {
         KeyValueLimits(sizeBytes: try readInt(), historyAge: try readTime(), historyBytes: try readInt())
     }
 
-    mutating func readLeaseIDs() throws(KeyValueError) -> [LeaseID] {
-        try readList(atMost: KeyValueLimits.batchCount) { reader throws(KeyValueError) in
+    mutating func readLeaseIDs() throws -> [LeaseID] {
+        try readList(atMost: KeyValueLimits.batchCount) { reader in
             LeaseID(rawValue: try reader.read())
         }
     }
 
-    fileprivate mutating func readPut() throws(KeyValueError) -> PutRequest {
+    fileprivate mutating func readPut() throws -> PutRequest {
         let flags = try readByte(below: 16)
         var put = PutRequest(key: try readKey(), value: try readValue(), returnsPrevious: flags & 1 != 0)
         put.keepsValue = flags & 2 != 0
@@ -238,11 +240,11 @@ extension KeyValueReader {
         return put
     }
 
-    fileprivate mutating func readDelete() throws(KeyValueError) -> DeleteRequest {
+    fileprivate mutating func readDelete() throws -> DeleteRequest {
         DeleteRequest(try readSpan(), returnsPrevious: try readBool())
     }
 
-    fileprivate mutating func readRange() throws(KeyValueError) -> RangeRequest {
+    fileprivate mutating func readRange() throws -> RangeRequest {
         var range = RangeRequest(try readSpan())
         let flags = try readByte(below: 16)
         range.isDescending = flags & 1 != 0
@@ -260,13 +262,13 @@ extension KeyValueReader {
         return range
     }
 
-    fileprivate mutating func readTransaction() throws(KeyValueError) -> KeyValueTransaction {
+    fileprivate mutating func readTransaction() throws -> KeyValueTransaction {
         var total = 0
         return try readTransaction(room: KeyValueLimits.operations, total: &total)
     }
 
     /// Each level takes at least 1 of `room`, which so bounds the depth too.
-    private mutating func readTransaction(room: Int, total: inout Int) throws(KeyValueError) -> KeyValueTransaction {
+    private mutating func readTransaction(room: Int, total: inout Int) throws -> KeyValueTransaction {
         let counts = (Int(try read(UInt8.self)), Int(try read(UInt8.self)), Int(try read(UInt8.self)))
         let room = try KeyValueTransaction.check(lengths: counts.0, counts.1, counts.2, room: room, total: &total)
         var transaction = KeyValueTransaction()
@@ -276,7 +278,7 @@ extension KeyValueReader {
         return transaction
     }
 
-    private mutating func readOperation(room: Int, total: inout Int) throws(KeyValueError) -> KeyValueOperation {
+    private mutating func readOperation(room: Int, total: inout Int) throws -> KeyValueOperation {
         switch try readByte(below: 4) {
         case 0: .range(try readRange())
         case 1: .put(try readPut())
@@ -285,7 +287,7 @@ extension KeyValueReader {
         }
     }
 
-    private mutating func readComparison() throws(KeyValueError) -> KeyValueComparison {
+    private mutating func readComparison() throws -> KeyValueComparison {
         let span = try readSpan()
         let relation: KeyValueComparison.Relation = try readCase()
         let target: KeyValueComparison.Target =
@@ -299,9 +301,9 @@ extension KeyValueReader {
         return KeyValueComparison(span, relation, to: target)
     }
 
-    private mutating func readCase<Case: RawRepresentable<UInt8>>() throws(KeyValueError) -> Case {
+    private mutating func readCase<Case: RawRepresentable<UInt8>>() throws -> Case {
         let byte: UInt8 = try read()
-        guard let value = Case(rawValue: byte) else { throw .unknownKind(byte) }
+        guard let value = Case(rawValue: byte) else { throw KeyValueError.unknownKind(byte) }
         return value
     }
 }

@@ -1,9 +1,11 @@
+import RaftCore
+
 // The format of outputs and answers.
 
 extension KeyValueOutput {
     /// Returns the output as a node sends it.
     public func encoded() -> [UInt8] {
-        var writer: KeyValueWriter
+        var writer: ByteWriter
         switch self {
         case .put(let result) where result.previous == nil:
             // Nearly all outputs are this one, so it is made in one step.
@@ -43,19 +45,17 @@ extension KeyValueOutput {
     /// Decodes an output.
     /// - Throws: ``KeyValueError`` if `bytes` are not exactly one output.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(KeyValueError) {
-        self = try KeyValueFormat.read(bytes) { kind, reader throws(KeyValueError) in
+        self = try KeyValueFormat.read(bytes) { kind, reader in
             switch kind {
             case 1: return .put(try reader.readPutResult())
             case 2: return .delete(try reader.readDeleteResult())
             case 3: return .transaction(try reader.readTransactionResult())
             case 4: return .granted(try reader.readLease(), revision: try reader.read())
             case 5:
-                let times = try reader.readList(atMost: KeyValueLimits.batchCount) { reader throws(KeyValueError) in
-                    try reader.readTime()
-                }
+                let times = try reader.readList(atMost: KeyValueLimits.batchCount) { try $0.readTime() }
                 return .renewed(times.map { $0 == .zero ? nil : $0 }, revision: try reader.read())
             case 6: return .done(revision: try reader.read())
-            default: throw .unknownKind(kind)
+            default: throw KeyValueError.unknownKind(kind)
             }
         }
     }
@@ -64,7 +64,7 @@ extension KeyValueOutput {
 extension KeyValueAnswer {
     /// Returns the answer as a node sends it.
     public func encoded() -> [UInt8] {
-        var writer: KeyValueWriter
+        var writer: ByteWriter
         switch self {
         case .range(let result):
             let size = result.items.reduce(21) { $0 + 38 + $1.key.count + $1.value.count }
@@ -101,7 +101,7 @@ extension KeyValueAnswer {
     /// Decodes an answer.
     /// - Throws: ``KeyValueError`` if `bytes` are not exactly one answer.
     public init(decoding bytes: UnsafeRawBufferPointer) throws(KeyValueError) {
-        self = try KeyValueFormat.read(bytes) { kind, reader throws(KeyValueError) in
+        self = try KeyValueFormat.read(bytes) { kind, reader in
             switch kind {
             case 1: return .range(try reader.readRangeResult())
             case 2: return .transaction(try reader.readTransactionResult())
@@ -114,13 +114,13 @@ extension KeyValueAnswer {
                         bytes: try reader.readInt(), historyBytes: try reader.readInt(), leases: try reader.readInt(),
                         limits: try reader.readLimits()))
             case 6: return .watch(try reader.readWatchUpdate())
-            default: throw .unknownKind(kind)
+            default: throw KeyValueError.unknownKind(kind)
             }
         }
     }
 }
 
-extension KeyValueWriter {
+extension ByteWriter {
     mutating func write(_ item: KeyValueItem) {
         writeKey(item.key)
         writeValue(item.value)
@@ -196,50 +196,50 @@ extension KeyValueWriter {
     }
 }
 
-extension KeyValueReader {
-    mutating func readItem() throws(KeyValueError) -> KeyValueItem {
+extension ByteReader {
+    mutating func readItem() throws -> KeyValueItem {
         KeyValueItem(
             key: try readKey(), value: try readValue(), createRevision: try read(), modRevision: try read(),
             version: try read(), lease: try readLeaseID())
     }
 
-    mutating func readItems() throws(KeyValueError) -> [KeyValueItem] {
-        try readList { reader throws(KeyValueError) in try reader.readItem() }
+    mutating func readItems() throws -> [KeyValueItem] {
+        try readList { try $0.readItem() }
     }
 
-    mutating func readEvent() throws(KeyValueError) -> KeyValueEvent {
+    mutating func readEvent() throws -> KeyValueEvent {
         KeyValueEvent(try readBool() ? .delete : .put, try readItem(), previous: try readOptionalItem())
     }
 
-    private mutating func readOptionalItem() throws(KeyValueError) -> KeyValueItem? {
+    private mutating func readOptionalItem() throws -> KeyValueItem? {
         try readBool() ? try readItem() : nil
     }
 
-    fileprivate mutating func readLease() throws(KeyValueError) -> KeyValueLease {
+    fileprivate mutating func readLease() throws -> KeyValueLease {
         KeyValueLease(
             id: LeaseID(rawValue: try read()), timeToLive: try readTime(), deadline: try readTime(),
-            keyCount: try readInt(), keys: try readList { reader throws(KeyValueError) in try reader.readKey() })
+            keyCount: try readInt(), keys: try readList { try $0.readKey() })
     }
 
-    fileprivate mutating func readRangeResult() throws(KeyValueError) -> RangeResult {
+    fileprivate mutating func readRangeResult() throws -> RangeResult {
         RangeResult(revision: try read(), items: try readItems(), count: try readInt(), more: try readBool())
     }
 
-    fileprivate mutating func readPutResult() throws(KeyValueError) -> PutResult {
+    fileprivate mutating func readPutResult() throws -> PutResult {
         PutResult(revision: try read(), previous: try readOptionalItem())
     }
 
-    fileprivate mutating func readDeleteResult() throws(KeyValueError) -> DeleteResult {
+    fileprivate mutating func readDeleteResult() throws -> DeleteResult {
         DeleteResult(revision: try read(), deleted: try readInt(), previous: try readItems())
     }
 
     /// Each level takes 1 of `room`, which so bounds the depth.
     fileprivate mutating func readTransactionResult(
         room: Int = KeyValueLimits.operations
-    ) throws(KeyValueError) -> TransactionResult {
+    ) throws -> TransactionResult {
         TransactionResult(
             revision: try read(), succeeded: try readBool(),
-            results: try readList(atMost: room) { reader throws(KeyValueError) -> OperationResult in
+            results: try readList(atMost: room) { reader -> OperationResult in
                 switch try reader.readByte(below: 4) {
                 case 0: .range(try reader.readRangeResult())
                 case 1: .put(try reader.readPutResult())

@@ -1,3 +1,4 @@
+import RaftCore
 public import RaftMembership
 
 /// The addresses at which clients reach the gateway of one node. Members know them only through the store.
@@ -34,7 +35,7 @@ extension [GatewayAddresses] {
     }
 }
 
-extension KeyValueWriter {
+extension ByteWriter {
     mutating func write(_ gateway: GatewayAddresses) {
         write(gateway.node.rawValue)
         writeCount(gateway.addresses.count)
@@ -42,12 +43,12 @@ extension KeyValueWriter {
     }
 }
 
-extension KeyValueReader {
-    mutating func readGateway() throws(KeyValueError) -> GatewayAddresses {
+extension ByteReader {
+    mutating func readGateway() throws -> GatewayAddresses {
         let node = NodeID(try read(UInt64.self))
-        let addresses = try readList(atMost: GatewayAddresses.maximumAddresses) { reader throws(KeyValueError) in
+        let addresses = try readList(atMost: GatewayAddresses.maximumAddresses) { reader in
             guard let text = String(validating: try reader.readKey(), as: UTF8.self) else {
-                throw .malformed("has an address that is not UTF-8")
+                throw KeyValueError.malformed("has an address that is not UTF-8")
             }
             return text
         }

@@ -1,4 +1,6 @@
-extension KeyValueWriter {
+import RaftCore
+
+extension ByteWriter {
     /// Writes the span, flags, the start if a flag says that there is one, and the number of skipped changes.
     mutating func write(_ watch: WatchRequest) throws(KeyValueError) {
         try write(watch.span)
@@ -29,8 +31,8 @@ extension KeyValueWriter {
     }
 }
 
-extension KeyValueReader {
-    mutating func readWatch() throws(KeyValueError) -> WatchRequest {
+extension ByteReader {
+    mutating func readWatch() throws -> WatchRequest {
         var watch = WatchRequest(try readSpan())
         let flags = try readByte(below: 1 << 6)
         func has(_ bit: UInt8) -> Bool { flags >> bit & 1 == 1 }
@@ -44,13 +46,13 @@ extension KeyValueReader {
         return watch
     }
 
-    mutating func readWatchUpdate() throws(KeyValueError) -> WatchUpdate {
+    mutating func readWatchUpdate() throws -> WatchUpdate {
         let kind = try readByte(below: 3)
         let revision: Revision = try read()
         switch kind {
         case 0: return .created(at: revision)
         case 1:
-            return .events(try readList { reader throws(KeyValueError) in try reader.readEvent() }, through: revision)
+            return .events(try readList { try $0.readEvent() }, through: revision)
         default: return .progress(through: revision)
         }
     }

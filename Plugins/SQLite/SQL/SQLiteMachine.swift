@@ -158,22 +158,22 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
     // MARK: Codecs
 
     public static func encodeCommand(_ command: SQLBatch, into bytes: inout [UInt8]) {
-        SQLWriter.append(to: &bytes) { $0.write(command) }
+        SQLFormat.append(to: &bytes) { $0.write(command) }
     }
     public static func decodeCommand(_ bytes: UnsafeRawBufferPointer) throws -> SQLBatch {
-        try SQLReader.read(bytes) { try $0.command() }
+        try SQLFormat.read(bytes) { try $0.readCommand() }
     }
     public static func encodeOutput(_ output: [SQLResult], into bytes: inout [UInt8]) {
-        SQLWriter.append(to: &bytes) { $0.write(output) }
+        SQLFormat.append(to: &bytes) { $0.write(output) }
     }
     public static func decodeOutput(_ bytes: UnsafeRawBufferPointer) throws -> [SQLResult] {
-        try SQLReader.read(bytes) { try $0.results() }
+        try SQLFormat.read(bytes) { try $0.readResults() }
     }
     public static func encodeQuery(_ query: [SQLStatement], into bytes: inout [UInt8]) {
-        SQLWriter.append(to: &bytes) { $0.write(query) }
+        SQLFormat.append(to: &bytes) { $0.write(query) }
     }
     public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) throws -> [SQLStatement] {
-        try SQLReader.read(bytes) { try $0.statements() }
+        try SQLFormat.read(bytes) { try $0.readStatements() }
     }
     public static func encodeAnswer(_ answer: [SQLResult], into bytes: inout [UInt8]) {
         encodeOutput(answer, into: &bytes)

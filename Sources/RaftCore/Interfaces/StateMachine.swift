@@ -1,3 +1,4 @@
+@_documentation(visibility: internal) @_exported public import RaftCoding
 @_exported public import RaftMembership
 
 // `LogIndex` and `NodeID` are a part of the interface of state machines and nodes.

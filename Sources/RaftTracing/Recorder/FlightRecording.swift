@@ -55,8 +55,7 @@ package struct FlightRecording: Sendable {
             offset += FlightSlot.size
             // An unused slot.
             if slot.allSatisfy({ $0 == 0 }) { continue }
-            var reader = FlightSlotReader(slot)
-            if let event = reader.event() { events.append(event) } else { unreadable += 1 }
+            if let event = Event.decode(slot) { events.append(event) } else { unreadable += 1 }
         }
         self.events = events.sorted { $0.number < $1.number }
         self.unreadable = unreadable + (offset < bytes.count ? 1 : 0)

@@ -1,5 +1,7 @@
 #if SQLite
-/// Appends the encoding of commands, queries and results.
+import RaftCore
+
+/// The encoding of commands, queries and results.
 ///
 /// A *number* is a LEB128 varint, signed ones in zigzag form. *Bytes*, *texts* and *lists* begin with their count.
 ///
@@ -11,18 +13,32 @@
 /// | output, answer | a list of results |
 /// | result | a list of names, the count of rows, their values, the changes, the last row id |
 /// | value | 0 (NULL); 1 and a signed number; 2 and 8 bytes, little-endian; 3 and a text; 4 and bytes |
-struct SQLWriter {
-    private var bytes: [UInt8] = []
-
-    static func append(to bytes: inout [UInt8], _ body: (inout SQLWriter) -> Void) {
-        var writer = SQLWriter()
-        swap(&writer.bytes, &bytes)
+enum SQLFormat {
+    /// Appends what `body` writes to `bytes`.
+    static func append(to bytes: inout [UInt8], _ body: (inout ByteWriter) -> Void) {
+        var writer = ByteWriter(appendingTo: consume bytes)
         body(&writer)
-        swap(&writer.bytes, &bytes)
+        bytes = writer.bytes
     }
 
+    /// Decodes a value with `body`, which must read all bytes.
+    static func read<Value>(
+        _ bytes: UnsafeRawBufferPointer, _ body: (inout ByteReader) throws -> Value
+    ) throws(SQLError) -> Value {
+        do {
+            var reader = ByteReader(bytes)
+            let value = try body(&reader)
+            try reader.finish()
+            return value
+        } catch {
+            throw SQLError(.invalid, "a message of the state machine sql \(error)")
+        }
+    }
+}
+
+extension ByteWriter {
     mutating func write(_ command: SQLBatch) {
-        bytes.append(1)
+        write(1 as UInt8)
         write(signed: command.time)
         write(command.statements)
     }
@@ -56,26 +72,27 @@ struct SQLWriter {
 
     private mutating func write(_ value: SQLValue) {
         switch value {
-        case .null: bytes.append(0)
+        case .null: write(0 as UInt8)
         case .integer(let number):
-            bytes.append(1)
+            write(1 as UInt8)
             write(signed: number)
         case .real(let number):
-            bytes.append(2)
-            withUnsafeBytes(of: number.bitPattern.littleEndian) { bytes.append(contentsOf: $0) }
+            write(2 as UInt8)
+            write(number.bitPattern)
         case .text(let text):
-            bytes.append(3)
+            write(3 as UInt8)
             write(text: text)
         case .blob(let blob):
-            bytes.append(4)
+            write(4 as UInt8)
             write(count: blob.count)
-            bytes.append(contentsOf: blob)
+            write(blob)
         }
     }
 
     private mutating func write(text: String) {
         write(count: text.utf8.count)
-        bytes.append(contentsOf: text.utf8)
+        var text = text
+        text.withUTF8 { write(UnsafeRawBufferPointer($0)) }
     }
 
     private mutating func write(count: Int) { write(number: UInt64(count)) }
@@ -84,114 +101,90 @@ struct SQLWriter {
     private mutating func write(number: UInt64) {
         var rest = number
         while rest >= 0x80 {
-            bytes.append(UInt8(truncatingIfNeeded: rest) | 0x80)
+            write(UInt8(truncatingIfNeeded: rest) | 0x80)
             rest >>= 7
         }
-        bytes.append(UInt8(rest))
+        write(UInt8(rest))
     }
 }
 
-/// Reads the format of ``SQLWriter``. Every count is checked before it is used.
-struct SQLReader {
-    private let bytes: UnsafeRawBufferPointer
-    private var offset = 0
-
-    /// Decodes a value with `body`, which must read all bytes.
-    static func read<Value>(
-        _ bytes: UnsafeRawBufferPointer, _ body: (inout SQLReader) throws -> Value
-    ) throws -> Value {
-        var reader = SQLReader(bytes: bytes)
-        let value = try body(&reader)
-        guard reader.offset == bytes.count else { throw reader.malformed("has more bytes") }
-        return value
+extension ByteReader {
+    mutating func readCommand() throws -> SQLBatch {
+        guard try read(UInt8.self) == 1 else { throw malformed("has an unknown kind of command") }
+        let time = try readSigned()
+        return SQLBatch(try readStatements(), time: time)
     }
 
-    mutating func command() throws -> SQLBatch {
-        guard try byte() == 1 else { throw malformed("has an unknown kind of command") }
-        let time = try signed()
-        return SQLBatch(try statements(), time: time)
-    }
-
-    mutating func statements() throws -> [SQLStatement] {
-        try list { reader in
-            var statement = SQLStatement(try reader.text(), try reader.list { try $0.value() })
-            for _ in 0..<(try reader.count()) {
-                let name = try reader.text()
-                statement.named[name] = try reader.value()
+    mutating func readStatements() throws -> [SQLStatement] {
+        try readList { reader in
+            var statement = SQLStatement(try reader.readText(), try reader.readList { try $0.readValue() })
+            for _ in 0..<(try reader.readCount()) {
+                let name = try reader.readText()
+                statement.named[name] = try reader.readValue()
             }
             return statement
         }
     }
 
-    mutating func results() throws -> [SQLResult] {
-        try list { reader in
-            let columns = try reader.list { try $0.text() }
-            let rows = try reader.list { reader in
+    mutating func readResults() throws -> [SQLResult] {
+        try readList { reader in
+            let columns = try reader.readList { try $0.readText() }
+            let rows = try reader.readList { reader in
                 guard !columns.isEmpty else { throw reader.malformed("has rows without columns") }
-                return try columns.map { _ in try reader.value() }
+                return try columns.map { _ in try reader.readValue() }
             }
             return SQLResult(
-                columns: columns, rows: rows, changes: Int(clamping: try reader.signed()),
-                lastRowID: try reader.signed())
+                columns: columns, rows: rows, changes: Int(clamping: try reader.readSigned()),
+                lastRowID: try reader.readSigned())
         }
     }
 
-    private mutating func value() throws -> SQLValue {
-        switch try byte() {
+    private mutating func readValue() throws -> SQLValue {
+        switch try read(UInt8.self) {
         case 0: .null
-        case 1: .integer(try signed())
-        case 2: .real(Double(bitPattern: UInt64(littleEndian: try take(8).loadUnaligned(as: UInt64.self))))
-        case 3: .text(try text())
-        case 4: .blob([UInt8](try take(try count())))
+        case 1: .integer(try readSigned())
+        case 2: .real(Double(bitPattern: try read()))
+        case 3: .text(try readText())
+        case 4: .blob([UInt8](try readRaw(try readCount())))
         default: throw malformed("has an unknown kind of value")
         }
     }
 
     /// Reads a list. A false count reserves no memory.
-    private mutating func list<Element>(_ element: (inout SQLReader) throws -> Element) throws -> [Element] {
+    private mutating func readList<Element>(_ element: (inout ByteReader) throws -> Element) throws -> [Element] {
         var list: [Element] = []
-        for _ in 0..<(try count()) { list.append(try element(&self)) }
+        for _ in 0..<(try readCount()) { list.append(try element(&self)) }
         return list
     }
 
-    private mutating func text() throws -> String {
-        let utf8 = try take(try count()).assumingMemoryBound(to: UInt8.self)
+    private mutating func readText() throws -> String {
+        let utf8 = try readRaw(try readCount()).assumingMemoryBound(to: UInt8.self)
         guard let text = String(validating: utf8, as: UTF8.self) else { throw malformed("has invalid UTF-8") }
         return text
     }
 
     /// Reads the count of items that follow, each of at least one byte.
-    private mutating func count() throws -> Int {
-        let count = try number()
-        guard count <= bytes.count - offset else { throw malformed("ends early") }
+    private mutating func readCount() throws -> Int {
+        let count = try readNumber()
+        guard count <= remaining else { throw malformed("ends early") }
         return Int(count)
     }
 
-    private mutating func signed() throws -> Int64 {
-        let number = try number()
+    private mutating func readSigned() throws -> Int64 {
+        let number = try readNumber()
         return Int64(bitPattern: number >> 1) ^ -Int64(number & 1)
     }
 
-    private mutating func number() throws -> UInt64 {
+    private mutating func readNumber() throws -> UInt64 {
         var number: UInt64 = 0
         for shift in stride(from: 0, to: 64, by: 7) {
-            let byte = try byte()
+            let byte = try read(UInt8.self)
             number |= UInt64(byte & 0x7F) << shift
             if byte < 0x80 { return number }
         }
         throw malformed("has a number of more than 64 bits")
     }
 
-    private mutating func byte() throws -> UInt8 { try take(1)[0] }
-
-    private mutating func take(_ count: Int) throws -> UnsafeRawBufferPointer {
-        guard count <= bytes.count - offset else { throw malformed("ends early") }
-        defer { offset += count }
-        return UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count])
-    }
-
-    private func malformed(_ fault: String) -> SQLError {
-        SQLError(.invalid, "a message of the state machine sql \(fault) at byte \(offset)")
-    }
+    private func malformed(_ problem: String) -> WireError { WireError(description: "\(problem) at byte \(offset)") }
 }
 #endif

@@ -1,0 +1,49 @@
+package import RaftTracing
+
+// The fields that several of Raft's formats share.
+
+extension ByteWriter {
+    /// Writes a trace context in 25 bytes.
+    package mutating func write(_ trace: TraceContext) {
+        write(trace.traceHigh)
+        write(trace.traceLow)
+        write(trace.span)
+        write(UInt8(trace.isSampled ? 1 : 0))
+    }
+}
+
+extension ByteReader {
+    /// Reads a number that is used in sums later. Values from 2⁶² on are refused (V15).
+    package mutating func readBounded() throws(WireError) -> UInt64 {
+        let value: UInt64 = try read()
+        guard value < 1 << 62 else { throw .outOfBounds(offset - 8) }
+        return value
+    }
+
+    /// Reads up to four flags from one byte, from bit 0 on. The bits above `count` must be zero.
+    package mutating func readFlags(count: Int) throws(WireError) -> (Bool, Bool, Bool, Bool) {
+        let flags: UInt8 = try read()
+        guard flags >> count == 0 else { throw .outOfBounds(offset - 1) }
+        return (flags & 1 == 1, flags & 2 == 2, flags & 4 == 4, flags & 8 == 8)
+    }
+
+    /// Reads a trace context that `ByteWriter.write(_:)` wrote. Ignores flags that this release does not know.
+    package mutating func readTrace() throws(WireError) -> TraceContext {
+        let high: UInt64 = try read()
+        let low: UInt64 = try read()
+        let span: UInt64 = try read()
+        let flags: UInt8 = try read()
+        let trace = TraceContext(traceHigh: high, traceLow: low, span: span, isSampled: flags & 1 == 1)
+        guard let trace else { throw .outOfBounds(offset - 25) }
+        return trace
+    }
+}
+
+extension WireError {
+    package static func unknownKind(_ kind: UInt8) -> WireError {
+        WireError(description: "has the unknown kind \(kind)")
+    }
+    package static func badEntry(_ why: StorageError) -> WireError {
+        WireError(description: "has an invalid entry: \(why)")
+    }
+}
