@@ -10,7 +10,7 @@ struct FailedCommand: Error {
 }
 
 // Applies committed entries one by one, and completes the proposals that wait for them.
-extension MachineApplier {
+extension Applier {
     /// Applies the entries of `batch`, which follow the applied ones.
     /// - Parameter mayEndEarly: Whether to return after an entry that ends the turn.
     /// - Throws: `FailedCommand` at an entry that the state machine cannot apply.
@@ -93,7 +93,7 @@ extension MachineApplier {
         // A proposal succeeds only if its own entry was committed, so the terms must match too (rule W3).
         if waiter.id.term == batch.term(at: position) { return waiter.proposal }
         let error = RaftError(.unknown, "another entry was committed at index \(index)")
-        afterCommit { [tally] in tally.fail(waiter.proposal, error) }
+        stateKind.afterCommit { [tally] in tally.fail(waiter.proposal, error) }
         return nil
     }
 
@@ -111,7 +111,7 @@ extension MachineApplier {
                     if let proposal { succeed(proposal, output, at: index) }
                 }
             }
-            if streams.hasWaiting, store == nil { streams.applied(to: machine) }
+            if streams.hasWaiting, stored == nil { streams.applied(to: machine) }
         } catch {
             try endWithoutOutput(error, at: index, proposal, of: call)
         }
@@ -125,12 +125,11 @@ extension MachineApplier {
     ) throws {
         if let refusal = error as? CommandRefused {
             state.applied = index
-            afterCommit { [refusals] in refusals.record(index) }
+            stateKind.afterCommit { [refusals] in refusals.record(index) }
             if let call { keep(refusal, of: call) }
             return failAfterCommit(proposal, RaftError(refusal: refusal))
         }
-        if store != nil, error is TransactionLost { throw error }
-        if store != nil, error.isTemporary { throw PostponedBatch(cause: error) }
+        try stateKind.throwIfBatchIsUndone(by: error)
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
         throw FailedCommand(reason: reason, proposal: proposal, cause: error is UndecodableCommand ? .other : .command)
     }
@@ -144,7 +143,7 @@ extension MachineApplier {
         }
         // Safe: an object of the same class has passed the cast in `isOwn`.
         let typed = unsafeDowncast(proposal, to: TypedProposal<Machine.Output>.self)
-        if store == nil { typed.succeed(output, at: index) } else { succeedAfterCommit(typed, output, at: index) }
+        if stored == nil { typed.succeed(output, at: index) } else { succeedAfterCommit(typed, output, at: index) }
     }
 
     /// Returns whether `proposal` accepts outputs of this state machine, and remembers its class if so.

@@ -27,7 +27,7 @@ struct LibrarySearch {
 
 // One library applies each entry of a state on disk (rule C17). A state machine works only while its own library is
 // the one in use or the next one, and each change ends a batch. So no command pays for a check.
-extension MachineApplier {
+extension Applier {
     /// Applies an entry that changes the library.
     /// - Throws: `FailedCommand` if it puts another library in use than this node's; `EndOfBatch` after a change.
     func changeLibrary(_ change: LibraryChange, at index: LogIndex, _ proposal: Proposal?) throws {
@@ -44,12 +44,12 @@ extension MachineApplier {
         if let proposal = proposal as? TypedProposal<Void> { succeedAfterCommit(proposal, (), at: index) }
         guard after != before else { return }
         state.sessions.library = after
-        if store != nil { throw EndOfBatch.libraryChanged }
+        try stateKind.requireCommit(for: .libraryChanged)
     }
 
     /// Syncs the commit of such an entry. After a power cut, the next library could not apply the entries before it.
-    func finishLibraryChange(in store: StateStore) throws {
-        do { try store.syncIfThereIsRoom() } catch { throw NodeFailure.notSynced(error) }
+    func finishLibraryChange() throws {
+        do { try stateKind.syncIfThereIsRoom() } catch { throw NodeFailure.notSynced(error) }
         showLibrary()
     }
 
@@ -116,7 +116,7 @@ extension MachineApplier {
 
     /// Looks through the entries that a state machine with another library has not applied, and reports whether a
     /// copy would let it go on.
-    func searchForOwnLibrary(in storage: any LogStorage, of group: GroupID) {
+    func searchForOwnLibrary() {
         guard var search = state.librarySearch, let own = state.ownLibrary else { return }
         let before = search.found
         let end = state.orderedThrough.next

@@ -8,7 +8,7 @@ enum CommandInSession {
 }
 
 // Client sessions (D§6.3, rule W4). Like the state machine, they are replicated state that only log entries change.
-extension MachineApplier {
+extension Applier {
     /// Applies an entry that may have extensions: the log's time or a session call.
     func applyExtended(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
         guard batch.hasExtensions(at: position), let extensions = batch.extensions(at: position) else {
@@ -30,7 +30,7 @@ extension MachineApplier {
             expired += carryOut(order, at: index, proposal)
             state.applied = index
             guard case .digest = order else { return }
-            if store != nil { throw EndOfBatch.digest }
+            try stateKind.requireCommit(for: .digest)
             beginDigest(at: batch.id(at: position))
             return
         }
@@ -63,7 +63,8 @@ extension MachineApplier {
         case .refused:
             state.applied = index
             guard let proposal else { return }
-            afterCommit { [tally] in tally.fail(proposal, RaftError(.unknown, "the session of this node has ended")) }
+            let error = RaftError(.unknown, "the session of this node has ended")
+            stateKind.afterCommit { [tally] in tally.fail(proposal, error) }
         }
     }
 

@@ -18,12 +18,12 @@ final class ApplyQueue {
     /// The digests of the state. Any thread may use them.
     let digests: StateDigests
     let refusals: RefusalHistory
-    private let applier: any Applier
+    private let applier: any AnyApplier
     private let mailbox: Mailbox
     /// The queue of the state machine; nil if it runs on the driver's queue.
     private let ownQueue: (any SerialQueue)?
-    /// The threads for reads; nil unless the state is on disk.
-    private let readers: ReaderPool?
+    /// The state on disk; nil for a state machine in memory.
+    private let stored: StoredState?
     /// The last entry that a state on disk had at the start.
     let storedAtStart: LogIndex
     private let batchSize: Int
@@ -51,7 +51,7 @@ final class ApplyQueue {
         gate = ReadGate(environment: environment)
         streams = StreamHub(for: Machine.self, isStored: store != nil, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
-        readers = store.map { _ in ReaderPool(in: environment, limit: engine.options.inboxCalls) }
+        stored = store.map { StoredState($0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls)) }
         digests = StateDigests(after: engine.log.last, tracer: tracer) { environment.makeQueue(for: .snapshot) }
         refusals = RefusalHistory(tracer: tracer)
         // The applier may get its first request much later.
@@ -61,12 +61,15 @@ final class ApplyQueue {
         hasMetrics = !machine.metrics.isEmpty
         dueThrough = engine.log.base.index
         passedThrough = engine.log.base.index
-        applier = MachineApplier(
-            machine: machine, applied: engine.appliedIndex, serialQueue: ownQueue ?? environment.driverQueue,
-            isInline: ownQueue == nil, storage: host.storage.log, group: engine.group, options: engine.options,
-            gate: gate, gauge: gauge, pulse: host.pulse, tally: mailbox.tally, forwarded: forwarded,
-            crashes: crashes, streams: streams, store: store, readers: readers, digests: digests, refusals: refusals,
-            clock: environment.readClock, tracer: tracer, report: { mailbox.post($0) })
+        let context = ApplierContext(
+            queue: ownQueue ?? environment.driverQueue, isInline: ownQueue == nil, storage: host.storage.log,
+            group: engine.group, options: engine.options, clock: environment.readClock, tracer: tracer,
+            report: { mailbox.post($0) })
+        applier = Applier(
+            machine, stored: stored, applied: engine.appliedIndex, in: context,
+            calls: ApplierCalls(gate: gate, forwarded: forwarded, streams: streams, digests: digests),
+            gauges: ApplierGauges(
+                applied: gauge, pulse: host.pulse, tally: mailbox.tally, crashes: crashes, refusals: refusals))
     }
 
     /// The applier's `OutputFeed`. Any thread may use it.
@@ -177,7 +180,7 @@ final class ApplyQueue {
     /// Ends the queues of the state machine. Any thread may call this.
     func stop() {
         ownQueue?.stop()
-        readers?.stop()
+        stored?.stopReaders()
         digests.stop()
     }
 }

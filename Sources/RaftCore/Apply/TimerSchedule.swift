@@ -52,7 +52,7 @@ struct TimerSchedule {
     }
 }
 
-extension MachineApplier {
+extension Applier {
     /// Returns the proposal for the state machine's timer if it is due at `time`. Otherwise it reports the outcome.
     func timerProposal(at time: UInt64, in term: Term) -> Proposal? {
         guard state.condition == .working, let timer = machine.nextTimer, timer.nanoseconds <= time else {

@@ -64,9 +64,9 @@ struct CopyRequest: Sendable {
     }
 
     /// Ends the call with a view of the last commit. Called on the applier's queue.
-    func end(in state: ApplierState, view: () throws -> (any SnapshotView)?) {
+    /// - Parameter isReadable: Whether the state machine has a state that may be read.
+    func end(in state: ApplierState, isReadable: Bool, view: () throws -> (any SnapshotView)?) {
         do {
-            let isReadable = state.condition == .working && !state.isUnconfirmed || acceptsHalt && state.isHaltedForNow
             guard isReadable, !state.isWitness, let cluster = state.replicated.cluster,
                 let logged = configurations.last(where: { $0.id.index <= state.applied }),
                 logged.membership.machineVersion == state.version, !logged.membership.isEmpty

@@ -4,14 +4,14 @@ import Synchronization
 /// The state machine from which the first snapshot of a new cluster is made (rule Q1). It has the same applier as in a
 /// running node, but no driver: each call returns when its work is done.
 struct WorkingCopy {
-    private let applier: any Applier
+    private let applier: any AnyApplier
     private let outcome = Outcome()
     private let beginNewCluster: (Duration) throws -> Void
 
     init(_ machine: some StateMachine, store: StateStore?, _ storage: any LogStorage) {
-        let applier = MachineApplier(
-            machine: machine, applied: .zero, serialQueue: NoQueue(), isInline: false, storage: storage, group: .first,
-            store: store, report: { [outcome] in outcome.take($0) })
+        let applier = Applier(
+            machine, stored: store.map { StoredState($0, readers: ReaderPool(limit: 0) { NoQueue() }) },
+            in: ApplierContext(queue: NoQueue(), storage: storage, report: { [outcome] in outcome.take($0) }))
         self.applier = applier
         // Only this copy counts from now on, so any library may make it. The first leader records its own (rule C17).
         applier.state.ownLibrary = nil

@@ -117,9 +117,11 @@ struct StateDigestsTests {
         }
         let disk = ListDisk()
         let machine = StoredList(disk)
-        let applier = MachineApplier(
-            machine: machine, applied: 0, serialQueue: queue, isInline: false, storage: CountingStorage(),
-            group: .first, store: try StateStore(opening: machine), digests: digests, report: { _ in })
+        let applier = Applier(
+            machine,
+            stored: StoredState(try StateStore(opening: machine), readers: ReaderPool(limit: 0) { ManualQueue() }),
+            in: ApplierContext(queue: queue, storage: CountingStorage(), report: { _ in }),
+            calls: ApplierCalls(digests: digests))
         applier.submit(.apply(through: 5, entries: [builder.finish()], waiters: WaiterQueue()))
         queue.run()
         #expect(disk.numbers == [5, 6, 7, 8] && disk.now.rollbacks == 0)

@@ -10,7 +10,7 @@ struct ApplierTests {
     private let outputs = DriverBench.Outcomes<Int>()
     private let reads = DriverBench.Outcomes<ListMachine>()
     private let reports = DriverBench.Outcomes<LogIndex>()
-    private let applier: MachineApplier<ListMachine, Int>
+    private let applier: Applier<ListMachine, Int>
 
     init() {
         applier = Self.applier(environment, reports, isInline: true)
@@ -22,18 +22,19 @@ struct ApplierTests {
     private static func applier(
         _ environment: ManualEnvironment, _ reports: DriverBench.Outcomes<LogIndex>, isInline: Bool,
         storage: CountingStorage = CountingStorage()
-    ) -> MachineApplier<ListMachine, Int> {
-        MachineApplier(
-            machine: ListMachine(isInline: isInline), applied: 0, serialQueue: environment.machine, isInline: isInline,
-            storage: storage, group: .first,
-            report: { report in
-                switch report {
-                case .input(.applied(let index)): reports.append(.success(index))
-                case .input(.machineHalted(let halt)): reports.append(.failure(RaftError(.halted, "\(halt.index)")))
-                case .failure(let failure): reports.append(.failure(RaftError(.failed, failure.reason)))
-                default: break
-                }
-            })
+    ) -> Applier<ListMachine, Int> {
+        Applier(
+            ListMachine(isInline: isInline),
+            in: ApplierContext(
+                queue: environment.machine, isInline: isInline, storage: storage,
+                report: { report in
+                    switch report {
+                    case .input(.applied(let index)): reports.append(.success(index))
+                    case .input(.machineHalted(let halt)): reports.append(.failure(RaftError(.halted, "\(halt.index)")))
+                    case .failure(let failure): reports.append(.failure(RaftError(.failed, failure.reason)))
+                    default: break
+                    }
+                }))
     }
 
     private func batch(from index: LogIndex, _ commands: [UInt8]) -> EntryBatch {
@@ -78,9 +79,10 @@ struct ApplierTests {
             static func decodeCommand(_ bytes: UnsafeRawBufferPointer) -> UInt8 { bytes[0] }
         }
         let shown = DriverBench.Outcomes<[UInt8]>()
-        let applier = MachineApplier<Prefetching, Int>(
-            machine: Prefetching(shown: shown), applied: 0, serialQueue: environment.machine, isInline: true,
-            storage: CountingStorage(), group: .first, report: { _ in })
+        let applier = Applier<Prefetching, Int>(
+            Prefetching(shown: shown),
+            in: ApplierContext(queue: environment.machine, isInline: true, storage: CountingStorage(), report: { _ in })
+        )
         applier.submit(.beat)
         applier.run()
         var builder = EntryBatchBuilder(firstIndex: 1)

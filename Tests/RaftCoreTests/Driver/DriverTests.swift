@@ -117,10 +117,9 @@ struct DriverTests {
     func applierChecksTheTerm() throws {
         let serialQueue = ManualQueue()
         let outcomes = DriverBench.Outcomes<Int>()
-        let applier = MachineApplier(
-            machine: ListMachine(isInline: true), applied: 0, serialQueue: serialQueue, isInline: true,
-            storage: CountingStorage(),
-            group: .first, options: EngineOptions(), report: { _ in })
+        let applier = Applier(
+            ListMachine(isInline: true),
+            in: ApplierContext(queue: serialQueue, isInline: true, storage: CountingStorage(), report: { _ in }))
         let entries = LogTests.batch([2, 2])
         let waiters = [1, 2].map { index in
             Waiter(
@@ -136,10 +135,9 @@ struct DriverTests {
     func nothingToRestore() throws {
         let serialQueue = ManualQueue()
         let views = DriverBench.Outcomes<Int>()
-        let applier = MachineApplier(
-            machine: ListMachine(isInline: true), applied: 0, serialQueue: serialQueue, isInline: true,
-            storage: CountingStorage(),
-            group: .first, options: EngineOptions(), report: { _ in })
+        let applier = Applier(
+            ListMachine(isInline: true),
+            in: ApplierContext(queue: serialQueue, isInline: true, storage: CountingStorage(), report: { _ in }))
         // The entries were replaced by a snapshot, which the state machine must restore first.
         applier.submit(.apply(through: 5, entries: [], waiters: WaiterQueue()))
         applier.submit(.view { _ in views.append(.success(1)) })

@@ -24,12 +24,14 @@ struct SlowMachineTests {
     private let outputs = DriverBench.Outcomes<Int>()
 
     private func makeApplier(isInline: Bool = true, storage: CountingStorage = CountingStorage())
-        -> MachineApplier<Slow, Int>
+        -> Applier<Slow, Int>
     {
-        let applier = MachineApplier(
-            machine: Slow(environment: environment), applied: 0, serialQueue: environment.driver, isInline: isInline,
-            storage: storage, group: .first, clock: { [environment] in environment.now().rawValue },
-            report: { [reports] in if case .input(.applied(let index)) = $0 { reports.append(.success(index)) } })
+        let applier = Applier(
+            Slow(environment: environment),
+            in: ApplierContext(
+                queue: environment.driver, isInline: isInline, storage: storage,
+                clock: { [environment] in environment.now().rawValue },
+                report: { [reports] in if case .input(.applied(let index)) = $0 { reports.append(.success(index)) } }))
         applier.submit(.beat)
         applier.run()
         return applier

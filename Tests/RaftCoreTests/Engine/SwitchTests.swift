@@ -147,10 +147,11 @@ struct SwitchTests {
     /// C11: a state machine that has halted answers no read.
     static func halted(_ options: RaftOptions) throws -> Bool {
         let reads = DriverBench.Outcomes<ListMachine>()
-        let applier = MachineApplier(
-            machine: ListMachine(isInline: true), applied: 0, serialQueue: ManualQueue(), isInline: true,
-            storage: CountingStorage(), group: .first, options: EngineOptions(options),
-            report: { _ in })
+        let applier = Applier(
+            ListMachine(isInline: true),
+            in: ApplierContext(
+                queue: ManualQueue(), isInline: true, storage: CountingStorage(), options: EngineOptions(options),
+                report: { _ in }))
         var builder = EntryBatchBuilder(firstIndex: 1)
         builder.append(.command, term: 1, payload: [254])
         applier.submit(.apply(through: 1, entries: [builder.finish()], waiters: WaiterQueue()))
@@ -196,10 +197,11 @@ struct SwitchTests {
     /// W3: a proposal does not succeed with another leader's entry at its index.
     static func otherTerm(_ options: RaftOptions) throws -> Bool {
         let outcomes = DriverBench.Outcomes<Int>()
-        let applier = MachineApplier(
-            machine: ListMachine(isInline: true), applied: 0, serialQueue: ManualQueue(), isInline: true,
-            storage: CountingStorage(), group: .first, options: EngineOptions(options),
-            report: { _ in })
+        let applier = Applier(
+            ListMachine(isInline: true),
+            in: ApplierContext(
+                queue: ManualQueue(), isInline: true, storage: CountingStorage(), options: EngineOptions(options),
+                report: { _ in }))
         let waiter = Waiter(
             id: LogID(term: 1, index: 1),
             proposal: CallbackProposal<Int>(payload: [1]) { outcomes.append($0.map(\.output)) })

@@ -20,7 +20,7 @@ struct Adder: StateMachine, Codable {
 
 /// An applier with its log, which the test runs step by step.
 final class SessionBench<Machine: StateMachine> {
-    let applier: MachineApplier<Machine, Machine.Output>
+    let applier: Applier<Machine, Machine.Output>
     let gauge = AppliedGauge()
     let forwarded = ForwardedCalls()
     private let lost = DriverBench.Outcomes<String>()
@@ -31,17 +31,17 @@ final class SessionBench<Machine: StateMachine> {
         _ machine: Machine, options: RaftOptions = RaftOptions(), crashes: CrashCounter = CrashCounter()
     ) {
         let lost = lost
-        applier = MachineApplier(
-            machine: machine, applied: 0, serialQueue: ManualQueue(), isInline: true, storage: CountingStorage(),
-            group: .first, options: EngineOptions(options), gauge: gauge, forwarded: forwarded,
-            crashes: crashes,
-            report: { report in
-                switch report {
-                case .input(.machineHalted(let halt)): lost.append(.success("\(halt.index): \(halt.reason)"))
-                case .failure(let failure): lost.append(.success(failure.reason))
-                default: break
-                }
-            })
+        applier = Applier(
+            machine,
+            in: ApplierContext(
+                queue: ManualQueue(), isInline: true, storage: CountingStorage(), options: EngineOptions(options),
+                report: { report in
+                    switch report {
+                    case .input(.machineHalted(let halt)): lost.append(.success("\(halt.index): \(halt.reason)"))
+                    case .failure(let failure): lost.append(.success(failure.reason))
+                    default: break
+                    }
+                }), calls: ApplierCalls(forwarded: forwarded), gauges: ApplierGauges(applied: gauge, crashes: crashes))
     }
 
     var failures: [String] { lost.values }

@@ -10,7 +10,7 @@ import Testing
 struct StoredApplierTests {
     /// One process: an applier, and the log that it shares with earlier processes.
     private final class Process {
-        let applier: MachineApplier<StoredList, Int>
+        let applier: Applier<StoredList, Int>
         let forwarded = ForwardedCalls()
         let answers = DriverBench.Outcomes<Int>()
         private let mail = DriverBench.Outcomes<Mail>()
@@ -23,10 +23,12 @@ struct StoredApplierTests {
             let machine = StoredList(disk)
             self.log = log
             last = try log.recover(.first).terms.last.index
-            applier = MachineApplier(
-                machine: machine, applied: .zero, serialQueue: ManualQueue(), isInline: false, storage: log,
-                group: .first, forwarded: forwarded, store: try StateStore(opening: machine), clock: clock,
-                report: { [mail] in mail.append(.success($0)) })
+            applier = Applier(
+                machine,
+                stored: StoredState(try StateStore(opening: machine), readers: ReaderPool(limit: 0) { ManualQueue() }),
+                in: ApplierContext(
+                    queue: ManualQueue(), storage: log, clock: clock, report: { [mail] in mail.append(.success($0)) }),
+                calls: ApplierCalls(forwarded: forwarded))
             run(.apply(through: last, entries: [], waiters: WaiterQueue()))
         }
 

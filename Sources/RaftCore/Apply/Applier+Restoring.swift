@@ -1,0 +1,67 @@
+import RaftMembership
+
+// Replaces the state by that of a snapshot. Another queue reads the snapshot, and requests wait meanwhile.
+extension Applier {
+    /// Passes the work that restores `snapshot` to `begin`, unless the state machine does not need it or cannot use it.
+    func restore(_ snapshot: Snapshot, _ begin: @escaping @Sendable (Restoration) -> Void) {
+        guard state.condition != .failed else { return }
+        guard snapshot.last.index > state.applied else { return skip(snapshot) }
+        let work = MachineWork.restoring(snapshot.last.index)
+        guard work != barrier else { return halt(before: work.index, work.reasonToHalt) }
+        // The snapshot contains the entry before which the state machine has halted. Later requests wait for it.
+        state.condition = .working
+        state.librarySearch = nil
+        guard !snapshot.isWithoutBody else {
+            state.isWitness = true
+            state.applied = snapshot.last.index
+            refusals.forget(through: state.applied)
+            report(.input(.applied(through: state.applied)))
+            return
+        }
+        do {
+            try useVersion(of: snapshot.configuration.membership)
+        } catch {
+            return halt(before: work.index, error.reason)
+        }
+        state.waitsFor = .restoration
+        begin(
+            stateKind.beginRestoration(
+                of: snapshot, into: machine, crashes: crashes, request: .restore(snapshot, begin)))
+    }
+
+    /// Reports a snapshot as applied, because a state on disk has its position or a later one (rules C5, S2).
+    private func skip(_ snapshot: Snapshot) {
+        guard let stored else { return }
+        do {
+            try stored.confirm(state.replicated.last, reaching: snapshot.last.index) { snapshot.last.term }
+        } catch {
+            return stopApplying(error)
+        }
+        report(.input(.applied(through: snapshot.last.index)))
+    }
+
+    /// Goes on with the restored state.
+    func install(_ restoration: Restoration) {
+        state.replicated = stateKind.install(restoration, in: &machine)
+        streams.stateReplaced()
+        refusals.forget(through: state.applied)
+        do { try stateKind.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
+        gauge.show(state.sessions)
+        // The snapshot may contain commands that this node has forwarded (rule W7).
+        if let run = forwarded.run {
+            for result in state.sessions.members.results(of: run) {
+                if let proposal = forwarded.take(result.serial, of: run) { answer(proposal, result) }
+            }
+            stateKind.sendAnswers()
+        }
+        outputs.publishGap()
+        endBatch()
+        showLibrary()
+        report(.input(.applied(through: state.applied)))
+        if let obstacle = libraryObstacle { return halt(before: state.applied.next, obstacle, cause: .library) }
+        // After a copy from within the log, the entries that were ordered during the halt are still due (rule C17).
+        if state.ownLibrary != nil, state.orderedThrough > state.applied {
+            state.held.insert(.apply(through: state.orderedThrough, entries: [], waiters: WaiterQueue()), at: 0)
+        }
+    }
+}

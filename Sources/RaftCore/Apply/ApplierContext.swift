@@ -1,0 +1,39 @@
+import RaftTracing
+
+/// The surroundings of an applier: its queue, its log, and its way back to the driver.
+struct ApplierContext {
+    /// The queue on which the applier runs.
+    var queue: any SerialQueue
+    /// Whether that is the driver's queue.
+    var isInline = false
+    var storage: any LogStorage
+    var group = GroupID.first
+    var options = EngineOptions()
+    /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
+    /// purpose.
+    var clock: @Sendable () -> UInt64 = { 0 }
+    var tracer = RaftTracer.silent
+    /// Posts mail to the driver.
+    var report: @Sendable (Mail) -> Void
+}
+
+/// The objects through which an applier serves calls. The driver and other threads use them too.
+struct ApplierCalls {
+    /// The second check of reads (rule R4); nil where no proof can expire.
+    var gate: ReadGate?
+    /// The calls whose commands this node has forwarded.
+    var forwarded = ForwardedCalls()
+    var streams = StreamHub { _ in }
+    /// Computes the digests that entries ask for; nil where no client can ask for them.
+    var digests: StateDigests?
+}
+
+/// The gauges and counters that an applier writes, and other threads read.
+struct ApplierGauges {
+    var applied = AppliedGauge()
+    var pulse = LivenessCounters()
+    var tally = ProposalTally()
+    /// Records the state machine's work, so that the next start knows where this process has crashed (rule C12).
+    var crashes = CrashCounter()
+    var refusals = RefusalHistory()
+}

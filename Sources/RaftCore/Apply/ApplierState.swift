@@ -1,0 +1,72 @@
+import RaftMembership
+
+/// The state of an applier, without its state machine.
+///
+/// The type is not generic, so that the offsets of its fields are known at compile time. Looking them up at run time
+/// would cost more than applying a command.
+struct ApplierState {
+    /// The condition of the state machine.
+    enum Condition {
+        case working
+        /// The state machine cannot apply the next entry. It applies nothing and answers nothing until it is restored
+        /// from a snapshot that contains the entry (rule C11).
+        case halted
+        /// The state machine cannot be used any more, and the node stops.
+        case failed
+    }
+
+    /// The event for which the applier holds its requests.
+    enum Wait {
+        case nothing
+        /// The end of a pause: for other work on the driver's queue, or for a disk that was full.
+        case endOfPause
+        /// A snapshot that contains the next entry, which was compacted.
+        case snapshot
+        /// The end of a restoration, which runs on another queue.
+        case restoration
+    }
+
+    /// The applied entry, the cluster, the version and the client sessions. Only log entries change them. The term of
+    /// the entry is kept only for a state on disk.
+    var replicated = FrameworkState()
+    /// Whether the first request has arrived.
+    var hasBegun = false
+    /// Whether this node is a witness. A witness gets entries without bodies, and applies none of them (rule X2).
+    var isWitness = false
+    var condition = Condition.working
+    var waitsFor = Wait.nothing
+    /// The time until the applier ends its batch. On the driver's queue it then pauses (rule P6).
+    var budget: TimeBudget
+    /// The requests that wait for the event `waitsFor`.
+    var held: [ApplyRequest] = []
+    /// The last class of proposals that accepted outputs of this state machine.
+    var proposalClass: ObjectIdentifier?
+    /// Whether the outputs of the present batch have readers.
+    var collectsOutputs = false
+    /// The last entry that was ordered to be applied. A state machine that resumes after a halt goes on up to it.
+    var orderedThrough = LogIndex.zero
+    /// The library that must be the cluster's (rule C17); nil if any entry may be applied.
+    var ownLibrary: String?
+    /// The search for a way to go on; nil unless the state machine has halted for its library.
+    var librarySearch: LibrarySearch?
+
+    init(applied: LogIndex, _ options: EngineOptions) {
+        budget = TimeBudget(options.longestTurn)
+        self.applied = applied
+    }
+
+    var applied: LogIndex {
+        get { replicated.last.index }
+        set { replicated.last.index = newValue }
+    }
+    var version: Int { replicated.version }
+    var sessions: SessionTable {
+        _read { yield replicated.sessions }
+        _modify { yield &replicated.sessions }
+    }
+
+    /// Ends the wait for `event`. A wait for another event goes on.
+    mutating func endWait(for event: Wait) {
+        if waitsFor == event { waitsFor = .nothing }
+    }
+}

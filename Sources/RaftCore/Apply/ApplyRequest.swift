@@ -1,0 +1,57 @@
+import RaftMembership
+
+/// A request from the driver to the applier. Requests run in order.
+enum ApplyRequest: Sendable {
+    /// Apply the entries up to `through`. If `entries` is empty, they are read from storage.
+    case apply(through: LogIndex, entries: [EntryBatch], waiters: WaiterQueue)
+    /// Read the current state of the state machine. The proof is checked again when the read runs (rule R4).
+    case read(MachineRead, ReadProof)
+    /// Pass a view of the current state to the closure; nil if the state machine does not support snapshots.
+    case view(@Sendable (Result<StateView?, any Error>) -> Void)
+    /// End the call with a view of a state on disk, for a backup.
+    indirect case copy(CopyRequest)
+    /// Sync a state on disk, which must have this entry. The closure gets the reason for a failure, or nil.
+    case sync(through: LogIndex, @Sendable (String?) -> Void)
+    /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.
+    case restore(Snapshot, @Sendable (Restoration) -> Void)
+    /// Replace the state machine with the restored copy. The closure gets the old state machine and releases it.
+    case restored(Restoration, @Sendable (Restoration) -> Void)
+    /// Halt before this snapshot, because the state machine could not read it, for this reason.
+    case unreadable(Snapshot, String)
+    /// Restore this snapshot again later, because a state on disk could not be written now.
+    case notStored(Snapshot, any Error)
+    /// Pass the command of the state machine's timer to the closure, if it is due at this time of the log.
+    case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
+    /// End the call with the metrics of the state machine. Does not wait for a snapshot.
+    case measure(MetricsRequest)
+    /// Find out whether a state on disk is short of room. Does not wait for a snapshot.
+    case measureDisk
+    /// Report that the applier is alive.
+    case beat
+    /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.
+    case goOn
+    /// Call the closure after all other requests. This is the last request.
+    case finish(@Sendable () -> Void)
+}
+
+/// The interface between driver and applier, independent of the state machine's type.
+protocol AnyApplier: Job {
+    /// The number of waiting requests. The driver limits it.
+    var queuedCount: Int { get }
+    /// The `OutputFeed` with the outputs of the state machine.
+    var outputFeed: AnyObject { get }
+    /// Queues a request. If the applier runs on the driver's queue, the caller must then call `run`.
+    func submit(_ request: ApplyRequest)
+    /// Applies `batch` at once if the state machine is on the driver's queue and no other request waits. Otherwise
+    /// queues it as `submit` does. Removes the waiters of this batch from `waiters`, and completes them.
+    /// - Returns: true if the whole batch was applied; no report follows. False if a report will give the outcome.
+    func apply(_ batch: EntryBatch, _ waiters: inout WaiterQueue) -> Bool
+}
+
+/// The complete state at one log position: the state machine's state and the client sessions.
+package struct StateView: Sendable {
+    package let machine: any SnapshotView
+    package let sessions: SessionTable
+    /// The index of the last entry whose effects the state contains.
+    let applied: LogIndex
+}

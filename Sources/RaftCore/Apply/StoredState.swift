@@ -1,0 +1,184 @@
+import RaftMembership
+import RaftTracing
+
+/// The error for a batch that this node's disk cannot take now. It is undone, and tried again (rule C13).
+struct PostponedBatch: Error {
+    let cause: any Error
+}
+
+/// The reason why a batch ends after an entry. It is thrown, so that no other entry pays for a check.
+enum EndOfBatch: Error {
+    /// The entry asks for a digest, and a view can only be made of a commit (rule C16).
+    case digest
+    /// The entry decides how the next ones are applied (rule C17).
+    case libraryChanged
+}
+
+/// A state that the state machine keeps on disk: each batch is one transaction (rules C5, C13).
+///
+/// A transaction can be undone, so callers get their answers after its commit. The disk can be full, so a batch or a
+/// snapshot may have to be tried again. Reads can block, so they run on threads of their own.
+///
+/// `@unchecked Sendable`: only the applier's queue uses the variables.
+final class StoredState: StateKind, @unchecked Sendable {
+    private let store: StateStore
+    private let readers: ReaderPool
+    /// The ends of calls, which wait for the commit of the present batch.
+    private var answers: [@Sendable () -> Void] = []
+    /// The number of attempts in a row that found the disk full or the database locked.
+    private var failures = 0
+    /// The entry before which the state machine has halted for that reason; nil after a success.
+    private var postponed: LogIndex?
+    /// The request for a snapshot that is not installed yet.
+    private var restoreRequest: ApplyRequest?
+    /// Whether the disk was short of room at its last measurement (rule D15).
+    private(set) var isShort = false
+    /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
+    private(set) var nextMeasurement: Instant?
+    private(set) var isUnconfirmed: Bool
+
+    init(_ store: StateStore, readers: ReaderPool) {
+        self.store = store
+        self.readers = readers
+        isUnconfirmed = store.isUnconfirmed
+    }
+
+    /// The framework's part of the last commit.
+    var committed: FrameworkState { store.committed }
+
+    func close() { store.close() }
+
+    /// Ends the threads for reads. Any thread may call this.
+    func stopReaders() { readers.stop() }
+
+    // MARK: Commits
+
+    /// Commits the transaction together with `state`.
+    /// - Throws: `PostponedBatch` if it may succeed later, `NodeFailure` at another error of the disk, and
+    ///   `FailedCommand` at any other error.
+    func commit(_ state: inout FrameworkState) throws {
+        do {
+            try store.commit(&state)
+        } catch let error where error.isTemporary {
+            throw PostponedBatch(cause: error)
+        } catch let error as StorageError {
+            let reason = "the state machine could not commit entry \(state.last.index): \(error)"
+            throw NodeFailure(reason, as: .nodeFenced)
+        } catch {
+            throw FailedCommand(reason: "the state machine failed: \(error)", proposal: nil)
+        }
+        failures = 0
+        postponed = nil
+    }
+
+    /// Undoes the transaction, drops its answers, and returns the framework's part of the last commit.
+    func rollback() -> FrameworkState {
+        answers = []
+        return store.rollback()
+    }
+
+    func afterCommit(_ answer: @escaping @Sendable () -> Void) { answers.append(answer) }
+
+    func sendAnswers() {
+        for answer in answers { answer() }
+        answers.removeAll(keepingCapacity: true)
+    }
+
+    func requireCommit(for reason: EndOfBatch) throws { throw reason }
+
+    func throwIfBatchIsUndone(by error: any Error) throws {
+        if error is TransactionLost { throw error }
+        if error.isTemporary { throw PostponedBatch(cause: error) }
+    }
+
+    func sync() throws { try store.sync() }
+
+    func syncIfThereIsRoom() throws { try store.syncIfThereIsRoom() }
+
+    // MARK: A disk that is short of room, full or locked
+
+    /// Measures the room on the disk, and returns whether `isShort` has changed (rule D15).
+    /// - Parameters:
+    ///   - log: The storage whose disk is measured if the state machine does not measure its own.
+    ///   - mayRelease: Whether a state that is short is first asked to give space back, which takes time.
+    func measureDisk(or log: any LogStorage, _ options: EngineOptions, mayRelease: Bool, now: () -> Instant) -> Bool {
+        let wasShort = isShort
+        func measure() -> Bool? {
+            (store.measureDisk() ?? log.place?.space())?.isShort(ofReserve: options.diskReserve, wasShort: wasShort)
+        }
+        guard let measured = measure() else { return false }
+        isShort = measured
+        if isShort, mayRelease {
+            store.releaseSpace()
+            isShort = measure() ?? true
+        }
+        nextMeasurement = now() + 5_000_000
+        return isShort != wasShort
+    }
+
+    /// Counts a batch that found the disk full or the database locked.
+    /// - Returns: The nanoseconds until the next attempt, and whether callers have waited too long by now: for 150 ms.
+    func recordFailure(_ cause: any Error) -> (delay: UInt64, isOverdue: Bool) {
+        let delay: UInt64 = min(10_000_000 << min(failures, 7), 1_000_000_000)
+        failures += 1
+        // The batch that was undone may still take all the room.
+        if (cause as? StorageError)?.code == .full { store.releaseSpace() }
+        return (delay, failures > 4)
+    }
+
+    /// Records that the state machine halts for now, and returns false if it has halted before this entry already.
+    func postpone(before index: LogIndex) -> Bool { exchange(&postponed, with: index) != index }
+
+    var isPostponed: Bool { postponed != nil }
+
+    /// Returns the requests that bring the state up to `index` after such a halt; nil if nothing is postponed.
+    func retries(through index: LogIndex) -> [ApplyRequest]? {
+        guard isPostponed else { return nil }
+        let entries = ApplyRequest.apply(through: index, entries: [], waiters: WaiterQueue())
+        return restoreRequest.map { [$0, entries] } ?? [entries]
+    }
+
+    func cancelRetries() {
+        postponed = nil
+        restoreRequest = nil
+    }
+
+    // MARK: Reads
+
+    /// Confirms a state that was ahead of the log at the start, if the log has now reached its last entry (rule C15).
+    /// - Parameters:
+    ///   - last: The last entry of the state.
+    ///   - term: Returns the term of that entry in the log.
+    /// - Throws: `NodeFailure` if the log has another entry there.
+    func confirm(_ last: LogID, reaching index: LogIndex, term: () throws -> Term) throws {
+        guard isUnconfirmed, index >= last.index, last.index > .zero else { return }
+        let found = LogID(term: try term(), index: last.index)
+        guard found == last else {
+            throw NodeFailure(StorageError.otherLog(last, found: found).message, as: .nodeFenced)
+        }
+        isUnconfirmed = false
+    }
+
+    /// Runs a read on a reader's thread. It may see a later commit, which is at least as fresh (rule C13).
+    func run<Machine: StateMachine>(_ read: MachineRead, on machine: Machine, _ proof: ReadProof) {
+        let isAdmitted = readers.run(for: read.client) { (read as? TypedRead<Machine>)?.end(with: machine, proof) }
+        if !isAdmitted { read.fail(.tooManyCalls) }
+    }
+
+    // MARK: Snapshots
+
+    func beginRestoration(
+        of snapshot: Snapshot, into machine: some StateMachine, crashes: CrashCounter, request: ApplyRequest
+    ) -> Restoration {
+        restoreRequest = request
+        return StoreRestoration(snapshot, store, crashes: crashes)
+    }
+
+    /// The restoration has already replaced the state in place.
+    func install(_ restoration: Restoration, in machine: inout some StateMachine) -> FrameworkState {
+        isUnconfirmed = false
+        failures = 0
+        cancelRetries()
+        return store.committed
+    }
+}
