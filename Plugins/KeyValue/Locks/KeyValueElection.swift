@@ -17,18 +17,19 @@ public struct KeyValueElection: Sendable {
     /// The time in which one candidate leads.
     public struct Leadership: Sendable {
         let store: KeyValueStore
-        let key: [UInt8]
-        let lease: LeaseID
+        let lock: KeyValueLock
+
         /// The fencing token. Each leader has a higher one.
-        public let token: Revision
+        public var token: Revision { lock.token }
 
         /// The condition that this candidate still leads. A transaction with it cannot be applied for a former leader.
-        public var isCurrent: KeyValueComparison { KeyValueComparison(.key(key), .equal, to: .createRevision(token)) }
+        public var isCurrent: KeyValueComparison { lock.isCurrent }
 
         /// Publishes another value.
         /// - Throws: ``KeyValueError/Code/lockLost`` if this candidate no longer leads.
         public func proclaim(_ value: some KeyValueBytes) async throws {
-            guard try await store.transaction(if: [isCurrent], then: [.put(key, value, lease: lease)]).succeeded else {
+            let put = KeyValueOperation.put(lock.key, value, lease: lock.lease)
+            guard try await store.transaction(if: [isCurrent], then: [put]).succeeded else {
                 throw KeyValueError(.lockLost, "the candidate with token \(token) no longer leads; campaign again")
             }
         }
@@ -46,8 +47,7 @@ public struct KeyValueElection: Sendable {
         let holder = LockHolder(
             prefix: prefix, value: value.keyValueBytes, timeToLive: timeToLive, timeout: timeout, seed: .seed)
         let driver = LockDriver(holder, store: store) { token, lease in
-            let key = LockHolder.key(prefix: prefix, lease: lease)
-            return try await work(Leadership(store: store, key: key, lease: lease, token: token))
+            try await work(Leadership(store: store, lock: KeyValueLock(prefix: prefix, lease: lease, token: token)))
         }
         return try await driver.run()
     }

@@ -20,15 +20,15 @@ extension KeyValueStore {
         }
     }
 
-    /// Returns a service that runs `work`, with its fencing token, in only one of all instances.
+    /// Returns a service that runs `work`, with its lock, in only one of all instances.
     ///
     /// It behaves like ``whileLocked(_:timeToLive:retryingAfter:logger:run:)``, but a graceful shutdown cancels `work`.
     public func whileLocked(
         _ name: some KeyValueBytes, timeToLive: Duration = .seconds(10), retryingAfter pause: Duration = .seconds(1),
-        logger: Logger = Logger(label: "raft"), _ work: @escaping @Sendable (_ token: Revision) async throws -> Void
+        logger: Logger = Logger(label: "raft"), _ work: @escaping @Sendable (KeyValueLock) async throws -> Void
     ) -> any Service {
         LockService(store: self, name: name.keyValueBytes, timeToLive: timeToLive, pause: pause, logger: logger) {
-            token in try await cancelWhenGracefulShutdown { try await work(token) }
+            lock in try await cancelWhenGracefulShutdown { try await work(lock) }
         }
     }
 }
@@ -39,7 +39,7 @@ private struct LockService: Service {
     let timeToLive: Duration
     let pause: Duration
     let logger: Logger
-    let work: @Sendable (Revision) async throws -> Void
+    let work: @Sendable (KeyValueLock) async throws -> Void
 
     private var isEnding: Bool { Task.isCancelled || Task.isShuttingDownGracefully }
 
@@ -59,9 +59,11 @@ private struct LockService: Service {
     }
 
     private func hold(_ logger: Logger) async throws {
-        let driver = LockDriver(LockHolder(name: name, timeToLive: timeToLive, seed: .seed), store: store) { token, _ in
+        let prefix = LockHolder.prefix(of: name)
+        let holder = LockHolder(prefix: prefix, timeToLive: timeToLive, seed: .seed)
+        let driver = LockDriver(holder, store: store) { token, lease in
             logger.info("this instance holds the lock", metadata: ["token": "\(token)"])
-            try await work(token)
+            try await work(KeyValueLock(prefix: prefix, lease: lease, token: token))
         }
         try await withGracefulShutdownHandler {
             try await driver.run()

@@ -57,11 +57,11 @@ struct LockTests {
         try await withThrowingDiscardingTaskGroup { group in
             for _ in 0..<20 {
                 group.addTask {
-                    try await store.withLock("job") { token in
+                    try await store.withLock("job") { lock in
                         let count = try await store.get("count", as: Int.self) ?? 0
                         await Task.yield()
                         try await store.put("count", json: count + 1)
-                        tokens.add(token)
+                        tokens.add(lock.token)
                     }
                 }
             }
@@ -71,9 +71,20 @@ struct LockTests {
         #expect(cluster.machine.count == 1 && cluster.machine.status.leases == 0)
     }
 
+    @Test("Only the present holder of a lock passes its condition")
+    func condition() async throws {
+        let former = try await store.withLock("job") { $0 }
+        try await store.withLock("job") { lock in
+            let own = try await store.transaction(if: [lock.isCurrent], then: [.put("count", "1")])
+            let late = try await store.transaction(if: [former.isCurrent], then: [.put("count", "2")])
+            #expect(own.succeeded && !late.succeeded)
+        }
+        #expect(try await store.get("count", as: Int.self) == 1)
+    }
+
     @Test("The result or the error of the work comes back, after the release")
     func results() async throws {
-        #expect(try await store.withLock("job") { "token \($0)" } == "token 2")
+        #expect(try await store.withLock("job") { "token \($0.token)" } == "token 2")
         await #expect(throws: Failure.self) { try await store.withLock("job") { _ in throw Failure() } }
         #expect(cluster.machine.count == 0)
     }
@@ -278,8 +289,8 @@ struct LockTests {
     func serviceRetries() async throws {
         let tokens = Notes<Revision>()
         let shutDown = start(
-            store.whileLocked("job", retryingAfter: .zero, logger: silent) { token in
-                tokens.add(token)
+            store.whileLocked("job", retryingAfter: .zero, logger: silent) { lock in
+                tokens.add(lock.token)
                 if tokens.all.count == 1 { throw Failure() }
                 if tokens.all.count == 2 { try await store.delete(prefix: "job/") }
                 try await untilCancelled()

@@ -161,18 +161,23 @@ struct KeyValueGuideTests {
 
     @Test("Locks")
     func locks() async throws {
-        try await store.withLock("reports", timeToLive: .seconds(10)) { token in
-            try await upload(fencedBy: token)
+        try await store.withLock("reports", timeToLive: .seconds(10)) { lock in
+            try await upload(fencedBy: lock.token)
         }
         #expect(await hears("token 2"))
 
         try await store.put("reports/1", "")
         do {
-            try await store.withLock("reports", timeout: .zero) { token in try await upload(fencedBy: token) }
+            try await store.withLock("reports", timeout: .zero) { lock in try await upload(fencedBy: lock.token) }
         } catch KeyValueError.Code.lockBusy {
             tell("another instance makes the report")
         }
         #expect(await hears("another instance makes the report"))
+
+        let result = try await store.withLock("plans") { lock in
+            try await store.transaction(if: [lock.isCurrent], then: [.put("plan", "A")])
+        }
+        #expect(result.succeeded)
     }
 
     private struct Idle: Service {

@@ -78,8 +78,8 @@ struct LockCommand: AsyncParsableCommand {
         try await store.withLock(
             name, timeToLive: timeToLive.duration, timeout: noWait ? .zero : wait?.duration,
             onRenewal: guarded.allow(until:)
-        ) { token in
-            guarded.start(token: token)
+        ) { lock in
+            guarded.start(token: lock.token)
             return await withTaskCancellationHandler {
                 await guarded.end
             } onCancel: {
