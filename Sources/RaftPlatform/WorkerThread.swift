@@ -8,13 +8,18 @@ internal import Glibc
 /// All methods can be called from any thread, also from a job. Releasing the last reference has the effect of
 /// ``stop()``.
 package final class WorkerThread: Sendable {
+    private enum Phase {
+        case working
+        /// The thread waits for a signal. A new job sends one only then, because a wake-up costs more than most jobs.
+        case idle
+        /// The thread runs the jobs that wait, and takes no new ones.
+        case stopping
+        case finished
+    }
+
     private struct Queue {
         var jobs: [@Sendable () -> Void] = []
-        /// Whether the thread waits for a signal. Signals are sent only then, because a wake-up costs more than most
-        /// jobs.
-        var isIdle = false
-        var isStopping = false
-        var isFinished = false
+        var phase = Phase.working
         var thread: pthread_t?
     }
 
@@ -38,10 +43,10 @@ package final class WorkerThread: Sendable {
     @discardableResult
     package func schedule(_ job: @escaping @Sendable () -> Void) -> Bool {
         let (isAccepted, mustWake) = queue.withLock { queue -> (Bool, Bool) in
-            guard !queue.isStopping else { return (false, false) }
+            guard queue.phase == .working || queue.phase == .idle else { return (false, false) }
             queue.jobs.append(job)
-            defer { queue.isIdle = false }
-            return (true, queue.isIdle)
+            defer { queue.phase = .working }
+            return (true, queue.phase == .idle)
         }
         if mustWake { queue.signal() }
         return isAccepted
@@ -52,8 +57,7 @@ package final class WorkerThread: Sendable {
     /// Does not wait for the jobs, because a job that waits for a broken disk must not block a shutdown (D5).
     package func stop() {
         queue.withLock { queue in
-            queue.isStopping = true
-            queue.isIdle = false
+            if queue.phase != .finished { queue.phase = .stopping }
         }
         queue.signal()
     }
@@ -64,7 +68,7 @@ package final class WorkerThread: Sendable {
         stop()
         let caller = pthread_self()
         queue.wait { queue -> WaitStep<Void> in
-            if queue.isFinished { return .done(()) }
+            if queue.phase == .finished { return .done(()) }
             if let thread = queue.thread, pthread_equal(thread, caller) != 0 { return .done(()) }
             return .wait
         }
@@ -87,8 +91,8 @@ package final class WorkerThread: Sendable {
                     swap(&queue.jobs, &batch)
                     return .done(true)
                 }
-                if queue.isStopping { return .done(false) }
-                queue.isIdle = true
+                if queue.phase == .stopping { return .done(false) }
+                queue.phase = .idle
                 return .wait
             }
             guard hasJobs else { break }
@@ -96,7 +100,7 @@ package final class WorkerThread: Sendable {
             // Memory that was needed for an unusually large batch is released.
             batch.removeAll(keepingCapacity: batch.count <= 1024)
         }
-        queue.withLock { $0.isFinished = true }
+        queue.withLock { $0.phase = .finished }
         queue.signal()
     }
 }

@@ -30,8 +30,7 @@ package struct MachineWork: Hashable, Sendable, CustomStringConvertible {
 /// Counts the processes that ended while the state machine did the same work, so that the state machine can halt before
 /// it (rule C12).
 ///
-/// The counter is in memory that outlives the process, such as a mapped file. It has five numbers: the present work, or
-/// 0; the work during which processes have ended; how many have; the program that they ran; and their memory limits.
+/// The counter is in memory that outlives the process, such as a mapped file.
 ///
 /// `@unchecked Sendable`: the numbers are atomic, and `lastCrash` changes only before the node starts.
 package final class CrashCounter: @unchecked Sendable {
@@ -39,6 +38,16 @@ package final class CrashCounter: @unchecked Sendable {
     package static let size = 40
     /// The number of crashes after which the state machine halts.
     package static let limit: UInt64 = 3
+
+    /// The position of each number in that memory.
+    private enum Field: Int, CaseIterable {
+        /// The present work, or 0.
+        case work
+        /// The work during which processes have ended, and the number of these processes.
+        case crashedWork, crashes
+        /// The program that they ran, and their memory limits.
+        case program, memoryLimits
+    }
 
     private let numbers: UnsafeMutablePointer<Atomic<UInt64>>
     private let release: () -> Void
@@ -63,21 +72,26 @@ package final class CrashCounter: @unchecked Sendable {
 
     deinit { release() }
 
+    private subscript(field: Field) -> UInt64 {
+        @inline(__always) get { numbers[field.rawValue].load(ordering: .relaxed) }
+        @inline(__always) set { numbers[field.rawValue].store(newValue, ordering: .relaxed) }
+    }
+
     // MARK: The state machine's work
 
     /// Records the work that begins. Called for every entry, so it only writes to memory.
-    func begin(_ work: MachineWork) { numbers[0].store(work.number, ordering: .relaxed) }
+    func begin(_ work: MachineWork) { self[.work] = work.number }
 
     /// Records that the state machine has finished its work.
-    func end() { numbers[0].store(0, ordering: .relaxed) }
+    func end() { self[.work] = 0 }
 
     /// Forgets the crashes during this work, because it has succeeded now.
     func forgetCrashes(during work: MachineWork) {
-        if numbers[1].load(ordering: .relaxed) == work.number { numbers[2].store(0, ordering: .relaxed) }
+        if self[.crashedWork] == work.number { self[.crashes] = 0 }
     }
 
     /// Lets the next process try the work once more. The cause may have been a lack of memory, and not the work.
-    func allowAnotherAttempt() { numbers[2].store(min(count, Self.limit - 1), ordering: .relaxed) }
+    func allowAnotherAttempt() { self[.crashes] = min(count, Self.limit - 1) }
 
     // MARK: Starts
 
@@ -87,33 +101,31 @@ package final class CrashCounter: @unchecked Sendable {
     ///   - program: A number that differs between programs.
     ///   - memoryLimits: A number that changes with the memory that the process may use.
     package func start(program: UInt64, memoryLimits: UInt64 = 0) {
-        let hasOtherLimits = numbers[4].exchange(memoryLimits, ordering: .relaxed) != memoryLimits
+        let hasOtherLimits = exchange(&self[.memoryLimits], with: memoryLimits) != memoryLimits
         defer { if hasOtherLimits { allowAnotherAttempt() } }
-        let work = numbers[0].exchange(0, ordering: .relaxed)
-        guard numbers[3].exchange(program, ordering: .relaxed) == program else {
-            numbers[2].store(0, ordering: .relaxed)
+        let work = exchange(&self[.work], with: 0)
+        guard exchange(&self[.program], with: program) == program else {
+            self[.crashes] = 0
             return
         }
         guard work != 0 else { return }
-        let isSame = numbers[1].exchange(work, ordering: .relaxed) == work
-        numbers[2].store(isSame ? count + 1 : 1, ordering: .relaxed)
+        let isSame = exchange(&self[.crashedWork], with: work) == work
+        self[.crashes] = isSame ? count + 1 : 1
         lastCrash = MachineWork(number: work)
     }
 
     /// The number of processes that have ended during the same work.
-    package var count: UInt64 { numbers[2].load(ordering: .relaxed) }
+    package var count: UInt64 { self[.crashes] }
 
     /// The work that has ended too many processes, so that the state machine halts before it; nil if there is none.
     package var barrier: MachineWork? {
-        count < Self.limit ? nil : MachineWork(number: numbers[1].load(ordering: .relaxed))
+        count < Self.limit ? nil : MachineWork(number: self[.crashedWork])
     }
 
     /// Returns a counter with the same numbers in memory of its own, for simulations.
     package func copied() -> CrashCounter {
         let copy = CrashCounter()
-        for position in 0..<CrashCounter.size / 8 {
-            copy.numbers[position].store(numbers[position].load(ordering: .relaxed), ordering: .relaxed)
-        }
+        for field in Field.allCases { copy[field] = self[field] }
         return copy
     }
 }

@@ -18,10 +18,13 @@ enum MemoryLimits {
     static func lowestLimit(ofCgroups cgroups: [String], under root: String) -> UInt64 {
         var lowest = UInt64.max
         for line in cgroups {
+            // A line is `ID:CONTROLLER:PATH`. Version 2 of cgroups names no controller.
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-            guard fields.count == 3, fields[1].isEmpty || fields[1] == "memory" else { continue }
-            let mount = fields[1].isEmpty ? root : root + "/memory"
-            let file = fields[1].isEmpty ? "memory.max" : "memory.limit_in_bytes"
+            guard fields.count == 3 else { continue }
+            let controller = fields[1]
+            guard controller.isEmpty || controller == "memory" else { continue }
+            let mount = controller.isEmpty ? root : root + "/memory"
+            let file = controller.isEmpty ? "memory.max" : "memory.limit_in_bytes"
             let names = fields[2].split(separator: "/")
             // A container may see its own cgroup at the root.
             for depth in 0...names.count {

@@ -16,6 +16,13 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     private enum Phase { case greeting, open, closed }
 
+    /// The end that closes the connection after the last envelopes.
+    enum Closer {
+        case thisEnd
+        /// The other end, so that its last messages arrive.
+        case peer
+    }
+
     let origin: Origin
     /// The number of the attempt to connect that has led to it.
     let attempt: Int
@@ -41,10 +48,8 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     var isDirty = false
     /// Whether both ends have the same cluster identity (rule M9).
     private(set) var isShared = false
-    /// Whether it takes no more envelopes, and only writes those that wait.
-    private var isClosing = false
-    /// Whether it stays open after that until the other end closes it.
-    private var isLeftToPeer = false
+    /// Nil while it takes envelopes. Afterwards it only writes those that wait.
+    private var closer: Closer?
     /// Whether the greeting is out of date, so that nothing that arrives counts.
     var isRetired = false
     /// The node at the other end. Stays after the end of the connection.
@@ -74,7 +79,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
     }
 
     /// Whether envelopes can be sent on it.
-    var isUsable: Bool { phase == .open && !isClosing }
+    var isUsable: Bool { phase == .open && closer == nil }
 
     /// Succeeds when the channel is closed. Nil if there is none.
     var closeFuture: EventLoopFuture<Void>? { context?.channel.closeFuture }
@@ -335,7 +340,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         while outbound.hasFrame, context.channel.isWritable {
             write(limit: peers.options.writeBytes, context, nil)
         }
-        guard isClosing, !isLeftToPeer, outbound.isEmpty else { return }
+        guard case .thisEnd? = closer, outbound.isEmpty else { return }
         let promise = context.eventLoop.makePromise(of: Void.self)
         promise.futureResult.assumeIsolated().whenComplete { [weak self] _ in self?.close() }
         write(limit: 0, context, promise)
@@ -358,14 +363,12 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
 
     /// Closes after writing what waits. The last message on a connection is often the one that tells of a new cluster
     /// identity.
-    /// - Parameter isLeftToPeer: Whether the other end closes the connection, so that its last messages arrive.
-    func closeGracefully(isLeftToPeer: Bool = false) {
+    func closeGracefully(by closer: Closer = .thisEnd) {
         guard phase == .open, let context else { return close() }
-        guard !isClosing else { return }
-        isClosing = true
+        guard self.closer == nil else { return }
+        self.closer = closer
         // Receipts may not be read any more.
         outbound.window = nil
-        self.isLeftToPeer = isLeftToPeer
         // A peer that does not read any more cannot keep it open.
         let timeout = TimeAmount(peers.options.handshakeTimeout)
         deadline = context.eventLoop.assumeIsolated().scheduleTask(in: timeout) { [weak self] in self?.close() }

@@ -342,7 +342,7 @@ final class PeerConnections {
                 connection.close()
             } else {
                 // The end that has made it closes it, after its last messages.
-                connection.closeGracefully(isLeftToPeer: !connection.isOutgoing)
+                connection.closeGracefully(by: connection.isOutgoing ? .thisEnd : .peer)
             }
         }
         announce(hello.identity)
