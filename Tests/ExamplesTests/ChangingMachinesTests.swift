@@ -39,7 +39,7 @@ struct ChangingMachinesTests {
         let sources = try ["Examples/StockDaemon/Stock.swift", "Tests/ExamplesTests/ChangingMachinesTests.swift"].map {
             try Article($0)
         }
-        #expect(article.examples.count == 8)
+        #expect(article.examples.count == 6)
         for example in article.examples {
             #expect(sources.contains { $0.holds(example) }, "not compiled as it stands:\n\(example)")
         }

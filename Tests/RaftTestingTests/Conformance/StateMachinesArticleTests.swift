@@ -174,6 +174,25 @@ struct StateMachinesArticleTests {
         ).check().requireConformance()
     }
 
+    @Test("The counter works in a test cluster")
+    func firstExample() async throws {
+        let counter = TestCluster(Counter())
+        let total = try await counter.propose(5)  // 5
+        let answer = try await counter.query("total")  // 5
+        #expect(total == 5 && answer == 5)
+    }
+
+    enum TillCodec: StateMachineCodec {
+        typealias Command = Int32
+        typealias Output = Int
+    }
+
+    @Test("The till and its codec read each other's bytes")
+    func codec() throws {
+        #expect(try TillCodec.encoded(-7).withUnsafeBytes(Till.decodeCommand) == -7)
+        #expect(try Till.encoded(output: 9).withUnsafeBytes(TillCodec.decodeOutput) == 9)
+    }
+
     @Test("A state machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
     func daemon() throws {
         var counter = Counter()
@@ -215,7 +234,7 @@ struct StateMachinesArticleTests {
 
         let article = try Article("Sources/RaftCore/Documentation.docc/StateMachines.md")
         let source = try Article("Tests/RaftTestingTests/Conformance/StateMachinesArticleTests.swift")
-        #expect(article.examples.count == 7)
+        #expect(article.examples.count == 9)
         for example in article.examples {
             #expect(source.holds(example), "not compiled as it stands:\n\(example)")
         }
