@@ -53,7 +53,7 @@ struct SocketChannels: ChannelProvider {
         listener.fileMode = options.socketFileMode
         listener.inheritedDescriptor = options.inheritedDescriptors[address]
         return try await SocketListener.listen(
-            on: address, eventLoop: eventLoop, options: listener, refused: trace.refusedConnection,
+            on: address, eventLoops: eventLoop, options: listener, refused: trace.refusedConnection,
             initializer: initializer
         ).channel
     }

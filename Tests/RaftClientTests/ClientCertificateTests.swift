@@ -4,6 +4,7 @@ import RaftClient
 import RaftCore
 import RaftNetwork
 import RaftTracing
+import Synchronization
 import Testing
 
 @testable import RaftDaemon
@@ -31,8 +32,7 @@ struct ClientCertificateTests {
         ] as [(CertifiedIdentity, Int)])
     func roles(owner: CertifiedIdentity, allowed: Int) throws {
         let harness = SessionHarness(echo: true)
-        let channel = try harness.greeted()
-        report(.verified(owner), on: channel)
+        let channel = try harness.greeted(as: owner)
         let requests: [[ClientRequest]] = [
             [.status, .members, .metrics, .query([1])], [.propose([1]), .openSession, .close(Samples.session)],
             [.change([.remove(7)]), .transferLeadership(), .backup(), .traceLevels, .recording()]
@@ -53,8 +53,7 @@ struct ClientCertificateTests {
         limits.maximumConnections = 1
         let harness = SessionHarness(limits: limits)
         _ = try harness.greeted()
-        let channel = try harness.accept()
-        report(.verified(.client(role, cluster: "demo")), on: channel)
+        let channel = try harness.accept(as: .client(role, cluster: "demo"))
         try harness.send(ClientHello(maximumFrameLength: 1 << 20, isOperator: true), on: channel)
         harness.loop.run()
         #expect(goodbye(try harness.received(on: channel).messages) == (role == .operate ? nil : .overloaded))
@@ -63,8 +62,7 @@ struct ClientCertificateTests {
     @Test("The error for a missing role names the role and the certificate, and nothing was changed")
     func missingRole() throws {
         let harness = SessionHarness()
-        let channel = try harness.greeted()
-        report(.verified(.client(.read, cluster: "demo")), on: channel)
+        let channel = try harness.greeted(as: .client(.read, cluster: "demo"))
         try harness.send([.propose([1])], on: channel)
         harness.loop.run()
         let error = try #require(refusals(try harness.received(on: channel).messages).first)
@@ -75,10 +73,12 @@ struct ClientCertificateTests {
 
     @Test("A certificate that does not count ends a connection at its next request, or at the hello (N3)")
     func withdrawn() throws {
-        let harness = SessionHarness { $0.member == 2 ? "node 2 is not a member" : nil }
-        let (open, new, other) = try (harness.greeted(), harness.accept(), harness.greeted())
-        report(.verified(.member(3, cluster: "demo")), on: other)
-        for channel in [open, new] { report(.verified(.member(2, cluster: "demo")), on: channel) }
+        let isRemoved = Mutex(false)
+        let harness = SessionHarness { $0.member == 2 && isRemoved.withLock { $0 } ? "node 2 is not a member" : nil }
+        let open = try harness.greeted(as: .member(2, cluster: "demo"))
+        let new = try harness.accept(as: .member(2, cluster: "demo"))
+        let other = try harness.greeted(as: .member(3, cluster: "demo"))
+        isRemoved.withLock { $0 = true }
         for channel in [open, other] { try harness.send([.propose([1])], on: channel) }
         try harness.send(ClientHello(maximumFrameLength: 1 << 20), on: new)
         harness.loop.run()

@@ -441,7 +441,7 @@ struct ClientSessionTests {
         let messages = try harness.received(on: channel).messages
         #expect(messages.count == 3)
         #expect(goodbye(messages) == .stopping)
-        #expect(goodbye(try harness.received(on: try harness.accept()).messages) == .stopping)
+        #expect(throws: ChannelError.ioOnClosedChannel) { try harness.accept() }
         harness.loop.advanceTime(by: .seconds(1))
         try drained.wait()
     }

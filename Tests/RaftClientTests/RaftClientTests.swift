@@ -265,7 +265,7 @@ struct RaftClientTests {
         var listeners: [ListeningSocket] = []
         for _ in 0..<2 {
             let listener = try await SocketListener.listen(
-                on: try FakeNode.freeAddress(), eventLoop: MultiThreadedEventLoopGroup.singleton.next(),
+                on: try FakeNode.freeAddress(), eventLoops: MultiThreadedEventLoopGroup.singleton.next(),
                 options: SocketListener.Options(), refused: { _ in },
                 initializer: { $0.eventLoop.makeSucceededVoidFuture() })
             listeners.append(listener)

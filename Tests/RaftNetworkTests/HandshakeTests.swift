@@ -79,7 +79,7 @@ struct HandshakeTests {
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let ended = eventLoop.makePromise(of: Void.self)
         let listener = TLSListener(
-            server, eventLoop: eventLoop, timeout: timeout,
+            server, timeout: timeout,
             admit: { $0.role < .write ? "it needs the role write" : nil }, refused: { atServer.add($0) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.closeFuture.cascade(to: ended)
@@ -317,7 +317,7 @@ struct HandshakeTests {
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let log = Log()
         let listener = TLSListener(
-            server, eventLoop: eventLoop, maximumHandshakes: 3, timeout: .seconds(3600), admit: { _ in nil },
+            server, maximumHandshakes: 3, timeout: .seconds(3600), admit: { _ in nil },
             refused: { log.add($0) })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try listener.secure(channel) }
@@ -340,7 +340,7 @@ struct HandshakeTests {
         options.certificates = server
         options.maximumConnections = 12
         let socket = try await SocketListener.listen(
-            on: RaftAddress("tcp:127.0.0.1:0"), eventLoop: eventLoop, options: options, refused: { log.add($0) },
+            on: RaftAddress("tcp:127.0.0.1:0"), eventLoops: eventLoop, options: options, refused: { log.add($0) },
             initializer: { $0.eventLoop.makeSucceededVoidFuture() })
         let port = try #require(socket.address.port)
         var clients: [any Channel] = []
@@ -378,7 +378,7 @@ struct HandshakeTests {
     func replaced() async throws {
         let own = try Certificates(Self.files(test, "member-2"), maximumAge: .seconds(5))
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-        let listener = TLSListener(server, eventLoop: eventLoop, admit: { _ in nil }, refused: { _ in })
+        let listener = TLSListener(server, admit: { _ in nil }, refused: { _ in })
         let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture { try listener.secure(channel) }
         }.bind(host: "127.0.0.1", port: 0).get()
@@ -425,7 +425,7 @@ struct HandshakeTests {
             let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
             let verified = eventLoop.makePromise(of: Void.self)
             let log = Log()
-            let listener = TLSListener(server, eventLoop: eventLoop, admit: { _ in nil }, refused: { log.add($0) })
+            let listener = TLSListener(server, admit: { _ in nil }, refused: { log.add($0) })
             let socket = try await ServerBootstrap(group: eventLoop).childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try listener.secure(channel)

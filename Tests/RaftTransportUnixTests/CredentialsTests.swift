@@ -29,7 +29,7 @@ struct CredentialsTests {
         let environment = EventLoopEnvironment()
         let promise = environment.eventLoop.makePromise(of: PeerCredentials.self)
         let listening = try await SocketListener.listen(
-            on: try RaftAddress(directory.socket()), eventLoop: environment.eventLoop,
+            on: try RaftAddress(directory.socket()), eventLoops: environment.eventLoop,
             options: SocketListener.Options(), refused: { _ in }
         ) { channel in
             let credentials = PeerCredentials.of(channel)

@@ -55,11 +55,14 @@ struct ConfiguredGateway: Sendable {
         for raft: Raft<AnyStateMachine>, _ context: ModuleContext, inherited: [RaftAddress: CInt]
     ) throws -> GatewayServer.Options {
         let budget = DescriptorBudget(for: context.configuration)
-        return GatewayServer.Options(
-            name: name, addresses: try listen.map { try RaftAddress($0) }, inherited: inherited,
-            certificates: allowInsecureTCP ? nil : context.certificates, allowInsecureTCP: allowInsecureTCP,
-            maximumConnections: budget.clients(
-                wanted: maximumConnections, by: key("maximumConnections"), tracer: context.tracer),
-            objection: { raft.objection(toClient: $0) }, tracer: context.tracer)
+        var options = GatewayServer.Options(name: name, addresses: try listen.map { try RaftAddress($0) })
+        options.inherited = inherited
+        options.listener.sockets.certificates = context.certificates
+        options.listener.sockets.allowInsecureTCP = allowInsecureTCP
+        options.listener.sockets.maximumConnections = budget.clients(
+            wanted: maximumConnections, by: key("maximumConnections"), tracer: context.tracer)
+        options.listener.sockets.admit = { raft.objection(toClient: $0) }
+        options.listener.sockets.tracer = context.tracer
+        return options
     }
 }

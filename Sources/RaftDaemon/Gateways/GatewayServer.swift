@@ -2,8 +2,6 @@ import NIOCore
 import NIOPosix
 public import RaftCore
 import RaftNetwork
-import RaftTracing
-import RaftTransportUnix
 public import ServiceLifecycle
 import Synchronization
 
@@ -15,21 +13,22 @@ public final class GatewayServer: Service {
     /// The sockets of a server, and who may use them.
     struct Options: Sendable {
         /// The name of the gateway.
-        var name: String
-        var addresses: [RaftAddress]
+        let name: String
+        let addresses: [RaftAddress]
         /// Sockets that another process (systemd) has bound, by address.
         var inherited: [RaftAddress: CInt] = [:]
-        /// The certificates for TCP; nil for clear text.
-        var certificates: Certificates?
-        /// Whether TCP in clear text is open to other hosts.
-        var allowInsecureTCP = false
-        /// The maximum number of connections, including those in the TLS handshake.
-        var maximumConnections = 512
-        /// The role of clients without TLS.
-        var role = ClientRole.operate
-        /// Returns why the owner of a certificate may not be a client, or nil.
-        var objection: @Sendable (CertifiedIdentity) -> String? = { _ in nil }
-        var tracer = RaftTracer.silent
+        var listener: Listener.Options
+
+        init(name: String, addresses: [RaftAddress]) {
+            self.name = name
+            self.addresses = addresses
+            listener = Listener.Options(
+                names: ("a client of gateway \(name)", "clients of gateway \(name)"),
+                overflow: .refuse(advice: "raise gateways.\(name).maximumConnections"))
+            listener.sockets.maximumConnections = 512
+            listener.sockets.allowsLoopback = true
+            listener.sockets.isPaused = true
+        }
     }
 
     /// One thread for each gateway, by name, so that a gateway delays neither the heartbeats nor another gateway.
@@ -41,8 +40,7 @@ public final class GatewayServer: Service {
     private let gateway: any Gateway
     private let options: Options
     private let eventLoop: any EventLoop
-    private let listeners: ListenerSet
-    private let connections: NIOLoopBoundBox<GatewayConnections>
+    private let listener: Listener
     private let hasListened = Atomic<Bool>(false)
 
     /// Creates a server without TLS, for tests of a gateway.
@@ -53,42 +51,46 @@ public final class GatewayServer: Service {
     public convenience init(
         _ gateway: any Gateway, listeningOn address: String, role: ClientRole = .operate
     ) throws(TransportError) {
-        self.init(gateway, Options(name: "\(type(of: gateway))", addresses: [try RaftAddress(address)], role: role))
+        var options = Options(name: "\(type(of: gateway))", addresses: [try RaftAddress(address)])
+        options.listener.roleWithoutTLS = role
+        self.init(gateway, options)
     }
 
     init(_ gateway: any Gateway, _ options: Options) {
+        var options = options
+        options.listener.sockets.applicationProtocols = gateway.applicationProtocols
         self.gateway = gateway
         self.options = options
-        eventLoop = Self.threads.withLock { threads in
-            let group = threads[options.name] ?? MultiThreadedEventLoopGroup(numberOfThreads: 1)
-            threads[options.name] = group
+        eventLoop = Self.threads.withLock { [name = options.name] threads in
+            let group = threads[name] ?? MultiThreadedEventLoopGroup(numberOfThreads: 1)
+            threads[name] = group
             return group.next()
         }
-        listeners = ListenerSet(for: "clients of gateway \(options.name)", on: eventLoop)
-        connections = .makeBoxSendingValue(GatewayConnections(of: gateway, options), eventLoop: eventLoop)
+        listener = Listener(options.listener, on: eventLoop)
     }
 
     /// Opens the sockets, unless this was done before. Clients wait until `run` is called.
     /// - Throws: `TransportError` with one line that says what to do.
     func listen() async throws {
         guard !hasListened.exchange(true, ordering: .relaxed) else { return }
-        var socket = SocketListener.Options()
-        socket.applicationProtocols = gateway.applicationProtocols
-        if let name = socket.applicationProtocols.first(where: { !(1...255).contains($0.utf8.count) }) {
+        let protocols = options.listener.sockets.applicationProtocols
+        if let name = protocols.first(where: { !(1...255).contains($0.utf8.count) }) {
             throw TransportError(
                 "gateway \(options.name) has the application protocol “\(name)”: use a name of 1 to 255 bytes")
         }
-        socket.certificates = options.certificates
-        socket.allowInsecureTCP = options.allowInsecureTCP
-        socket.allowsLoopback = true
-        socket.admit = options.objection
-        socket.maximumConnections = options.maximumConnections
-        socket.isPaused = true
-        socket.tracer = options.tracer
-        _ = try await listeners.listen(
-            on: options.addresses, inherited: options.inherited, options: socket,
-            refused: { [connections] in connections.value.refused($0, at: $1) },
-            accepted: { [connections] in try connections.value.accept($0, at: $1) })
+        try await listener.listen(on: options.addresses, inherited: options.inherited) { try self.configure($0) }
+    }
+
+    private func configure(_ connection: Listener.Connection) throws {
+        let handler = GatewayConnection(connection, admit: options.listener.sockets.admit)
+        try connection.channel.pipeline.syncOperations.addHandler(handler)
+        guard let role = connection.role else { return handler.refuse("the client has no certificate") }
+        do {
+            let client = GatewayClient(role: role, applicationProtocol: connection.applicationProtocol)
+            try gateway.configure(connection.channel, for: client)
+        } catch {
+            handler.refuse("\(error)".onOneLine)
+        }
     }
 
     /// Serves clients, and runs the gateway's work in the background.
@@ -111,18 +113,18 @@ public final class GatewayServer: Service {
     }
 
     private func serve() async {
-        listeners.resume()
+        listener.resume()
         // This throws if the task is cancelled, which also means that the server should stop.
         try? await gracefulShutdown()
-        await listeners.close()
+        await listener.stopListening()
         await withTaskCancellationHandler {
             // The future never fails.
-            try? await eventLoop.flatSubmit { self.connections.value.drain(on: self.eventLoop) }.get()
+            try? await listener.drain(on: eventLoop).get()
         } onCancel: {
-            eventLoop.execute { [connections] in connections.value.closeAll() }
+            listener.closeAll()
         }
     }
 
     /// Closes the sockets of a server that may never have run. Idempotent.
-    func stopListening() async { await listeners.close() }
+    func stopListening() async { await listener.stopListening() }
 }

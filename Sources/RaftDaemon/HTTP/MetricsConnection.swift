@@ -21,29 +21,25 @@ final class MetricsConnection: ChannelInboundHandler {
     }
 
     /// Whether its request counts towards `MetricsLimits.maximumRequests`.
-    private(set) var isServed = false
-    private let hub: MetricsHub
-    private let needsCertificate: Bool
-    /// The owner of the client's certificate; nil if it has none.
-    private var owner: CertifiedIdentity?
-    /// Nil after the end. Unlike the context, it is there before the channel is active.
-    private var channel: (any Channel)?
+    private var isServed = false
+    private let connection: Listener.Connection
+    private let server: MetricsServer
     private var phase = Phase.reading
     private var context: ChannelHandlerContext?
     /// False for a HEAD request, whose response only says how long the body is.
     private var includesBody = true
     private var deadline: Scheduled<Void>?
 
-    init(hub: MetricsHub, channel: any Channel, needsCertificate: Bool) {
-        self.hub = hub
-        self.channel = channel
-        self.needsCertificate = needsCertificate
+    init(_ connection: Listener.Connection, of server: MetricsServer) {
+        self.connection = connection
+        self.server = server
     }
 
-    func channelActive(context: ChannelHandlerContext) {
-        guard case .reading = phase else { return }
+    private var eventLoop: any EventLoop { connection.channel.eventLoop }
+
+    func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        schedule(hub.limits.requestTimeout) { $0.answer(.requestTimeout, "the request took too long\n") }
+        schedule(server.limits.requestTimeout) { $0.answer(.requestTimeout, "the request took too long\n") }
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -51,7 +47,6 @@ final class MetricsConnection: ChannelInboundHandler {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if case .verified(let identity)? = event as? CertificateEvent { owner = identity }
         // A client that has closed its sending side still expects the response.
         if case .inputClosed? = event as? ChannelEvent {
             switch phase {
@@ -85,23 +80,24 @@ final class MetricsConnection: ChannelInboundHandler {
         guard request.method == .GET || request.method == .HEAD else {
             return answer(.methodNotAllowed, "use GET\n")
         }
-        if path == "/livez" { return answer(hub.source?.liveness() ?? .starting(isPassing: true)) }
+        if path == "/livez" { return answer(server.source?.liveness() ?? .starting(isPassing: true)) }
         if path == "/readyz" {
             // A misspelt query must not make the probe weaker.
             let query = request.uri.drop { $0 != "?" }.dropFirst()
             guard query.isEmpty || query == "voter" else {
                 return answer(.badRequest, "unknown query: ask for /readyz or /readyz?voter\n")
             }
-            return answer(hub.source?.readiness(query == "voter") ?? .starting(isPassing: false))
+            return answer(server.source?.readiness(query == "voter") ?? .starting(isPassing: false))
         }
-        if let objection {
-            hub.refused(objection)
-            return answer(.forbidden, objection + "\n")
+        if let refusal {
+            connection.logRefusal(refusal)
+            return answer(.forbidden, refusal + "\n")
         }
-        guard hub.hasRoom else { return answer(.serviceUnavailable, "too many requests: try again later\n") }
+        guard server.beginRequest() else { return answer(.serviceUnavailable, "too many requests: try again later\n") }
         isServed = true
+        connection.protectFromEviction()
         if path == "/" { return answerWithPage() }
-        guard let source = hub.source else { return answer(.starting(isPassing: false)) }
+        guard let source = server.source else { return answer(.starting(isPassing: false)) }
         if path == "/metrics" { return collect(from: source) }
         guard let text = source.cluster() else {
             return answer(
@@ -111,9 +107,9 @@ final class MetricsConnection: ChannelInboundHandler {
     }
 
     /// The reason why the client may use only the probes; nil if it may use everything. Each role includes `read`.
-    private var objection: String? {
-        if let owner { return hub.source?.objection(owner) }
-        return needsCertificate ? "the client has no certificate: use one with the role read" : nil
+    private var refusal: String? {
+        if let owner = connection.owner { return server.source?.objection(owner) }
+        return connection.role == nil ? "the client has no certificate: use one with the role read" : nil
     }
 
     private func answer(_ probe: RaftProbe) { answer(probe.isPassing ? .ok : .serviceUnavailable, probe.reason + "\n") }
@@ -136,9 +132,9 @@ final class MetricsConnection: ChannelInboundHandler {
 
     private func collect(from source: MetricsSource) {
         phase = .asking
-        schedule(hub.limits.answerTimeout) { $0.close() }
-        let bound = NIOLoopBound(self, eventLoop: hub.eventLoop)
-        source.metrics { [eventLoop = hub.eventLoop] report in
+        schedule(server.limits.answerTimeout) { $0.close() }
+        let bound = NIOLoopBound(self, eventLoop: eventLoop)
+        source.metrics { [eventLoop] report in
             // Write the response on this event loop, and not on the node's own, which has more important work.
             eventLoop.execute { bound.value.answered(report) }
         }
@@ -153,7 +149,7 @@ final class MetricsConnection: ChannelInboundHandler {
         _ status: HTTPResponseStatus, _ body: String, type: String = "text/plain; charset=utf-8", policy: String? = nil
     ) {
         guard case .reading = phase else { return }
-        schedule(hub.limits.answerTimeout) { $0.close() }
+        schedule(server.limits.answerTimeout) { $0.close() }
         leave(status, body, type: type, policy: policy)
     }
 
@@ -181,16 +177,14 @@ final class MetricsConnection: ChannelInboundHandler {
 
     private func schedule(_ time: Duration, _ body: @escaping (MetricsConnection) -> Void) {
         deadline?.cancel()
-        deadline = hub.eventLoop.assumeIsolated().scheduleTask(in: time.timeAmount) { [weak self] in
+        deadline = eventLoop.assumeIsolated().scheduleTask(in: time.timeAmount) { [weak self] in
             if let self { body(self) }
         }
     }
 
-    func close() {
-        let channel = channel
+    private func close() {
         ended()
-        // Not through TLS, whose farewell would let a client keep the descriptor for seconds.
-        try? channel?.pipeline.syncOperations.context(handlerType: SocketEnd.self).close(promise: nil)
+        connection.close()
     }
 
     private func ended() {
@@ -199,8 +193,7 @@ final class MetricsConnection: ChannelInboundHandler {
         deadline?.cancel()
         deadline = nil
         context = nil
-        channel = nil
-        hub.ended(self)
+        if isServed { server.endRequest() }
     }
 }
 
@@ -217,11 +210,6 @@ extension HTTPRequestHead {
         guard !target.hasPrefix("/"), let scheme = target.firstRange(of: "://") else { return target }
         return target[scheme.upperBound...].drop { $0 != "/" }
     }
-}
-
-/// A handler that does nothing. It is the first of its channel, so that a close from there goes straight to the socket.
-final class SocketEnd: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
 }
 
 /// A handler that passes on only the first bytes of a connection, so that the HTTP decoder never keeps more.

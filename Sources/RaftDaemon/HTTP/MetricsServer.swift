@@ -1,19 +1,20 @@
 import NIOCore
+import NIOHTTP1
 package import RaftCore
 import RaftNetwork
 import RaftTracing
-import RaftTransportUnix
+import Synchronization
 
 /// Serves probes, metrics and the page for operators over HTTP/1.1, with one request per connection.
 ///
 /// It listens before the node opens its data, which may take minutes, so that a liveness probe does not end the start.
 package final class MetricsServer: Sendable {
+    let limits: MetricsLimits
     private let eventLoop: any EventLoop
-    private let limits: MetricsLimits
-    private let certificates: Certificates?
-    private let tracer: RaftTracer
-    private let hub: NIOLoopBoundBox<MetricsHub>
-    private let listeners: ListenerSet
+    private let listener: Listener
+    private let node = Mutex<MetricsSource?>(nil)
+    /// The number of requests that count towards `MetricsLimits.maximumRequests`.
+    private let requests = Mutex(0)
 
     /// Creates a server that does not listen yet.
     /// - Parameters:
@@ -22,42 +23,52 @@ package final class MetricsServer: Sendable {
     init(eventLoop: any EventLoop, limits: MetricsLimits, certificates: Certificates? = nil, tracer: RaftTracer) {
         self.eventLoop = eventLoop
         self.limits = limits
-        self.certificates = limits.allowInsecureTCP ? nil : certificates
-        self.tracer = tracer
-        listeners = ListenerSet(for: "metrics", on: eventLoop)
-        hub = .makeBoxSendingValue(
-            MetricsHub(eventLoop: eventLoop, limits: limits, tracer: tracer), eventLoop: eventLoop)
+        // A new connection may be a probe, which must not fail because others keep their connections open.
+        var options = Listener.Options(names: ("a metrics collector", "metrics"), overflow: .evictOldest)
+        options.sockets.certificates = certificates
+        options.sockets.allowInsecureTCP = limits.allowInsecureTCP
+        options.sockets.allowsLoopback = true
+        // An orchestrator has no certificate for its probes. Each other request is checked.
+        options.sockets.allowsAnonymous = true
+        options.sockets.maximumConnections = limits.maximumConnections
+        options.sockets.tracer = tracer
+        listener = Listener(options, on: eventLoop)
     }
+
+    /// The node to serve; nil while it starts.
+    var source: MetricsSource? { node.withLock { $0 } }
 
     /// Serves a node from now on. Before this call, the answers say that the node is starting.
-    func serve(_ source: MetricsSource) { eventLoop.execute { [hub] in hub.value.source = source } }
+    func serve(_ source: MetricsSource) { node.withLock { $0 = source } }
 
-    /// Listens on all addresses.
-    /// - Returns: The addresses. A port 0 is replaced by the port that the kernel chose.
-    /// - Throws: `TransportError` with one line that says what to do. The server then does not listen on any address.
+    /// Listens on all addresses, as `Listener.listen` does.
     @discardableResult
     package func start(listening addresses: [RaftAddress]) async throws -> [RaftAddress] {
-        var options = SocketListener.Options()
-        options.certificates = certificates
-        options.allowInsecureTCP = limits.allowInsecureTCP
-        options.allowsLoopback = true
-        // An orchestrator has no certificate for its probes. Each other request is checked.
-        options.allowsAnonymous = true
-        options.admit = { _ in nil }
-        options.maximumConnections = limits.maximumConnections
-        options.tracer = tracer
-        return try await listeners.listen(
-            on: addresses, options: options, refused: { [hub] reason, _ in hub.value.refused(reason) },
-            accepted: { [hub, hasTLS = certificates != nil] channel, address in
-                let isTCP = if case .tcp = address.kind { true } else { false }
-                try hub.value.accepted(channel, needsCertificate: hasTLS && isTCP)
-            })
+        try await listener.listen(on: addresses) { connection in
+            // A client may close its sending side after the request.
+            try connection.channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
+            try connection.channel.pipeline.syncOperations.addHandlers(
+                RequestSizeLimit(), ByteToMessageHandler(HTTPRequestDecoder()), HTTPResponseEncoder(),
+                MetricsConnection(connection, of: self))
+        }
     }
+
+    /// Counts a request for metrics or the page until `endRequest`. Returns false if there are too many.
+    func beginRequest() -> Bool {
+        requests.withLock { requests in
+            guard requests < limits.maximumRequests else { return false }
+            requests += 1
+            return true
+        }
+    }
+
+    func endRequest() { requests.withLock { $0 -= 1 } }
 
     /// Stops accepting connections and closes all. Further calls have no effect.
     package func shutdown() async {
-        await listeners.close()
-        // An event loop that was shut down has no connections.
-        try? await eventLoop.submit { [hub] in hub.value.closeAll() }.get()
+        await listener.stopListening()
+        listener.closeAll()
+        // After an earlier call, the event loop may have ended. The future never fails.
+        if !listener.channels.isEmpty { try? await listener.drain(on: eventLoop).get() }
     }
 }

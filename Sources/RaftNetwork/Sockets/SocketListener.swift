@@ -18,7 +18,7 @@ package enum SocketListener {
         package var applicationProtocols: [String] = []
         /// Whether TLS accepts a process without a certificate. Its channel gets no `CertificateEvent.verified`.
         package var allowsAnonymous = false
-        /// Whether connections wait in the kernel until `ListenerSet.resume()`.
+        /// Whether connections wait in the kernel until `Listener.resume()`.
         package var isPaused = false
         /// Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil. The
         /// certificate is valid, and of the same cluster. By default, only members may connect. The channel gets
@@ -42,6 +42,12 @@ package enum SocketListener {
         package var tracer = RaftTracer.silent
 
         package init() {}
+
+        /// Returns the certificates for connections to `address`; nil if they are in clear text.
+        func certificates(for address: RaftAddress) -> Certificates? {
+            guard case .tcp = address.kind, !allowInsecureTCP else { return nil }
+            return certificates
+        }
     }
 
     /// The number of connections that wait to be accepted. Large, because a socket of a service manager also collects
@@ -51,22 +57,22 @@ package enum SocketListener {
     /// Listens on `address`.
     ///
     /// - Parameters:
+    ///   - eventLoops: One event loop, or a group whose loops get the connections in turn.
     ///   - refused: Takes the reason, in one line, when a process may not connect or not go on, for example because of
-    ///     its certificate. Called on the event loop.
+    ///     its certificate. Called on the event loop of the connection.
     ///   - initializer: Prepares each accepted channel.
     /// - Throws: `TransportError`, one line that says what to do.
     package static func listen(
-        on address: RaftAddress, eventLoop: any EventLoop, options: Options,
+        on address: RaftAddress, eventLoops: any EventLoopGroup, options: Options,
         refused: @escaping @Sendable (String) -> Void,
         initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) async throws -> ListeningSocket {
         let isTCPAllowed =
             options.allowInsecureTCP || options.certificates != nil || options.allowsLoopback && address.isLoopback
         if let objection = InternetAddress.objection(to: address, isTCPAllowed: isTCPAllowed) { throw objection }
-        let certificates = options.allowInsecureTCP ? nil : options.certificates
-        let tls = certificates.map {
+        let tls = options.certificates(for: address).map {
             TLSListener(
-                $0, eventLoop: eventLoop, maximumHandshakes: min(256, max(1, options.maximumConnections / 4)),
+                $0, maximumHandshakes: min(256, max(1, options.maximumConnections / 4)),
                 applicationProtocols: options.applicationProtocols, allowsAnonymous: options.allowsAnonymous,
                 admit: options.admit, refused: refused)
         }
@@ -81,31 +87,34 @@ package enum SocketListener {
         }
         let isUnix = UnixSocketAddress(address) != nil
         let allowed = options.allowedUserIDs
+        let acceptingLoop = eventLoops.next()
         @Sendable func accept(on descriptor: CInt, isPaused: Bool) -> EventLoopFuture<any Channel> {
-            ServerBootstrap(group: eventLoop).serverChannelOption(.backlog, value: Self.backlog)
-                .serverChannelOption(.autoRead, value: !isPaused)
-                .serverChannelInitializer { channel in
-                    // Pauses when the process has no descriptor left. Without it, the event loop would do nothing but
-                    // try again.
-                    channel.eventLoop.makeCompletedFuture {
-                        try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
-                    }
+            ServerBootstrap(group: acceptingLoop, childGroup: eventLoops).serverChannelOption(
+                .backlog, value: Self.backlog
+            )
+            .serverChannelOption(.autoRead, value: !isPaused)
+            .serverChannelInitializer { channel in
+                // Pauses when the process has no descriptor left. Without it, the event loop would do nothing but
+                // try again.
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.pipeline.syncOperations.addHandler(AcceptBackoffHandler())
                 }
-                .childChannelInitializer { channel in
-                    guard isUnix else {
-                        return TCPOptions.apply(to: channel).flatMapThrowing { try tls?.secure(channel) }
-                            .flatMap { _ in initializer(channel) }
-                    }
-                    return PeerCredentials.of(channel).flatMap { credentials in
-                        if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
-                        // Without the id of the process, so that repeated attempts of one program have the same text.
-                        let reason = "a process of user \(credentials.userID) may not connect to \(address)"
-                        refused(reason)
-                        // NIO closes a channel whose initializer fails.
-                        return channel.eventLoop.makeFailedFuture(TransportError(reason))
-                    }
+            }
+            .childChannelInitializer { channel in
+                guard isUnix else {
+                    return TCPOptions.apply(to: channel).flatMapThrowing { try tls?.secure(channel) }
+                        .flatMap { _ in initializer(channel) }
                 }
-                .withBoundSocket(descriptor)
+                return PeerCredentials.of(channel).flatMap { credentials in
+                    if credentials.isAllowed(allowedUserIDs: allowed) { return initializer(channel) }
+                    // Without the id of the process, so that repeated attempts of one program have the same text.
+                    let reason = "a process of user \(credentials.userID) may not connect to \(address)"
+                    refused(reason)
+                    // NIO closes a channel whose initializer fails.
+                    return channel.eventLoop.makeFailedFuture(TransportError(reason))
+                }
+            }
+            .withBoundSocket(descriptor)
         }
         do {
             let channel = try await accept(on: descriptor, isPaused: options.isPaused).get()
@@ -187,7 +196,7 @@ package enum SocketListener {
 package struct ListeningSocket: Sendable {
     /// The address, with the port that the system chose for port 0.
     package let address: RaftAddress
-    let channel: any Channel
+    package let channel: any Channel
 
     /// Stops listening and removes the socket file. Accepted connections stay open. Idempotent.
     package func close() async { await channel.closeCompletely() }

@@ -298,8 +298,8 @@ package final class Certificates: Sendable {
 struct KeysRevoked: Sendable {}
 
 /// The user event with the protocol that ALPN has chosen, if any. Comes before ``CertificateEvent/verified(_:)``.
-package struct NegotiatedProtocol: Sendable {
-    package let name: String
+struct NegotiatedProtocol: Sendable {
+    let name: String
 }
 
 /// A user event of a channel with TLS.

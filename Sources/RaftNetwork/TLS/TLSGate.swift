@@ -54,9 +54,7 @@ final class TLSGate: ChannelInboundHandler {
         schedule(context, in: TimeAmount(listener?.timeout ?? .seconds(5))) { [self] in
             fail(context, "has not completed the TLS handshake in time")
         }
-        listener?.handshakes.append(self) { [self] in
-            fail(context, "was too slow with the TLS handshake, and too many other handshakes were waiting")
-        }
+        listener?.handshakes.append(context.channel, of: self)
         context.fireChannelActive()
     }
 
@@ -65,6 +63,10 @@ final class TLSGate: ChannelInboundHandler {
             if let objection = path?.revocation(by: certificates.revoked) { fail(context, objection) }
             return
         }
+        if event is HandshakeQueue.Eviction {
+            guard phase == .handshake else { return }
+            return fail(context, "was too slow with the TLS handshake, and too many other handshakes were waiting")
+        }
         guard phase == .handshake, case .handshakeCompleted(let negotiated)? = event as? TLSUserEvent else {
             return context.fireUserInboundEventTriggered(event)
         }
@@ -72,7 +74,9 @@ final class TLSGate: ChannelInboundHandler {
             guard let listener, listener.allowsAnonymous else { return fail(context, "has no certificate") }
             phase = .open
             timer?.cancel()
-            return listener.handshakes.remove(self)
+            listener.handshakes.remove(self)
+            if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
+            return context.fireUserInboundEventTriggered(AnonymousClient())
         }
         // Before the list is read, so that no change of it is missed.
         certificates.add(context.channel, of: self)

@@ -1,4 +1,5 @@
 package import NIOCore
+import Synchronization
 
 /// Adds TLS to the connections that a listener accepts, and bounds the number of those on which it has not begun.
 package struct TLSListener: Sendable {
@@ -13,10 +14,10 @@ package struct TLSListener: Sendable {
     let admit: @Sendable (CertifiedIdentity) -> String?
     /// Takes the reason why a connection was refused.
     let refused: @Sendable (String) -> Void
-    private let waiting: NIOLoopBoundBox<HandshakeQueue>
+    /// The connections on which TLS has not begun.
+    let handshakes: HandshakeQueue
 
     /// - Parameters:
-    ///   - eventLoop: The event loop of all accepted channels.
     ///   - maximumHandshakes: The number of connections on which TLS may not have begun yet. Above it, the oldest one
     ///     is closed.
     ///   - timeout: The time for the handshake of a connection.
@@ -26,7 +27,7 @@ package struct TLSListener: Sendable {
     ///     The certificate is valid, and of the same cluster.
     ///   - refused: Takes one line that names the other end, its certificate, and what would be right.
     package init(
-        _ certificates: Certificates, eventLoop: any EventLoop, maximumHandshakes: Int = 256,
+        _ certificates: Certificates, maximumHandshakes: Int = 256,
         timeout: Duration = .seconds(5), applicationProtocols: [String] = [], allowsAnonymous: Bool = false,
         admit: @escaping @Sendable (CertifiedIdentity) -> String?, refused: @escaping @Sendable (String) -> Void
     ) {
@@ -36,35 +37,42 @@ package struct TLSListener: Sendable {
         self.allowsAnonymous = allowsAnonymous
         self.admit = admit
         self.refused = refused
-        waiting = .makeBoxSendingValue(HandshakeQueue(limit: maximumHandshakes), eventLoop: eventLoop)
+        handshakes = HandshakeQueue(limit: maximumHandshakes)
     }
 
     /// Adds TLS to an accepted channel. Call it on the event loop, before other handlers are added.
     package func secure(_ channel: any Channel) throws {
         try certificates.addHandlers(to: channel, listener: self)
     }
-
-    /// The connections on which TLS has not begun. Used on the event loop.
-    var handshakes: HandshakeQueue { waiting.value }
 }
 
 /// The accepted connections on which TLS has not begun, the oldest first.
 ///
 /// Each can use about 150 KB. Above the limit, the oldest one is closed: processes with a certificate need only some
 /// milliseconds, so that others cannot keep them out.
-final class HandshakeQueue {
+final class HandshakeQueue: Sendable {
+    /// The user event that tells a gate to close its connection. The gate may be on another event loop.
+    struct Eviction: Sendable {}
+
     private let limit: Int
-    private var entries: [(id: ObjectIdentifier, close: () -> Void)] = []
+    private let entries = Mutex<[(gate: ObjectIdentifier, channel: any Channel)]>([])
 
     init(limit: Int) { self.limit = limit }
 
-    func append(_ connection: AnyObject, close: @escaping () -> Void) {
-        entries.append((ObjectIdentifier(connection), close))
-        if entries.count > limit { entries.removeFirst().close() }
+    func append(_ channel: any Channel, of gate: AnyObject) {
+        let id = ObjectIdentifier(gate)
+        let oldest = entries.withLock { entries in
+            entries.append((id, channel))
+            return entries.count > limit ? entries.removeFirst().channel : nil
+        }
+        oldest?.pipeline.fireUserInboundEventTriggered(Eviction())
     }
 
-    func remove(_ connection: AnyObject) {
-        let id = ObjectIdentifier(connection)
-        entries.removeAll { $0.id == id }
+    func remove(_ gate: AnyObject) {
+        let id = ObjectIdentifier(gate)
+        entries.withLock { $0.removeAll { $0.gate == id } }
     }
 }
+
+/// The user event that comes in place of ``CertificateEvent/verified(_:)`` if the client has no certificate.
+struct AnonymousClient: Sendable {}

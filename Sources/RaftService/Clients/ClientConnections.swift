@@ -6,9 +6,11 @@ import RaftNetwork
 import RaftTracing
 import RaftTransportUnix
 
-/// All client connections of a node. Used on its event loop.
+/// The state that the client connections of a node share. Used on its event loop.
 final class ClientConnections {
     let service: any ClientService
+    /// The listener, which has the list of connections.
+    let listener: Listener
     let eventLoop: any EventLoop
     let outbox: ReplyOutbox
     /// The unread answers of all connections together.
@@ -30,6 +32,7 @@ final class ClientConnections {
     /// The memory of all unanswered requests. Reads are counted apart, so that neither kind keeps the other out.
     @exclusivity(unchecked) private(set) var requestBytes = 0
     @exclusivity(unchecked) private(set) var readBytes = 0
+    @exclusivity(unchecked) private(set) var isDraining = false
 
     /// The connections to the leader. Nil if the transport cannot relay requests.
     var relay: RequestRelay?
@@ -38,7 +41,6 @@ final class ClientConnections {
     var openings = SessionOpenings()
     /// The trace levels before clients changed them, and the timer that restores them.
     var formerLevels: (levels: [(module: String, level: TraceLevel)], end: Scheduled<Void>)?
-    private var sessions: [ObjectIdentifier: ServerConnection] = [:]
     /// The connections whose clients sent a hello and were accepted.
     private var clients: Set<ObjectIdentifier> = []
     /// The connections of operators that were accepted beyond the limit.
@@ -46,17 +48,18 @@ final class ClientConnections {
     private static let maximumOperators = 4
     /// The connections that have something to write at the end of this tick.
     private var dirty: [ServerConnection] = []
-    private var drained: EventLoopPromise<Void>?
-    private var drainDeadline: Scheduled<Void>?
-    private var refusals = RefusalLimit()
+    /// The end of the drain; nil before it has begun.
+    private var drained: EventLoopFuture<Void>?
     private var isCheckingReaders = false
 
     init(
-        service: any ClientService, limits: ClientLimits, eventLoop: any EventLoop, tracer: RaftTracer,
+        service: any ClientService, listener: Listener, limits: ClientLimits, eventLoop: any EventLoop,
+        tracer: RaftTracer,
         tally: ClientTally = ClientTally(),
         objection: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
     ) {
         self.service = service
+        self.listener = listener
         self.limits = limits
         self.eventLoop = eventLoop
         self.tracer = tracer
@@ -70,8 +73,6 @@ final class ClientConnections {
         unfinished = UnfinishedFrames(
             eventLoop: eventLoop, limit: limits.maximumUnfinishedBytes, timeout: limits.frameTimeout.timeAmount)
     }
-
-    var isDraining: Bool { drained != nil }
 
     // MARK: Requests
 
@@ -88,35 +89,19 @@ final class ClientConnections {
 
     // MARK: Connections
 
-    /// Handles a connection that was accepted at `address`.
-    func accepted(_ channel: any Channel, at address: RaftAddress) throws {
-        // Refused connections stay open until the client has read the reason, so their number is limited too.
-        guard sessions.count < limits.effectiveSockets else {
-            throw TransportError("there are already \(sessions.count) client connections")
-        }
+    /// Serves a connection of the listener.
+    func accepted(_ connection: Listener.Connection) throws {
         // Each connection keeps a buffer as large as its largest read.
         let allocator = AdaptiveRecvByteBufferAllocator(minimum: 64, initial: 2048, maximum: 32 << 10)
-        channel.setOption(.recvAllocator, value: allocator).whenFailure { _ in }
-        try add(ServerConnection(hub: self, address: "\(address)"), to: channel)
+        connection.channel.setOption(.recvAllocator, value: allocator).whenFailure { _ in }
+        try connection.channel.pipeline.syncOperations.addHandler(ServerConnection(connection, hub: self))
     }
 
-    /// Handles an active channel over which another member relays requests. The transport limits their number.
+    /// Serves an active channel over which another member relays requests. The transport limits their number.
     func acceptedRelay(_ channel: any Channel, of member: NodeIdentity, at address: String) throws {
-        let owner = CertifiedIdentity.member(member.member.id, cluster: member.clusterName)
-        let session = ServerConnection(hub: self, address: address, member: owner)
-        try add(session, to: channel)
-        session.channelActive(context: try channel.pipeline.syncOperations.context(handler: session))
-    }
-
-    private func add(_ session: ServerConnection, to channel: any Channel) throws {
-        sessions[ObjectIdentifier(session)] = session
-        tally.connected()
-        do {
-            try channel.pipeline.syncOperations.addHandler(session)
-        } catch {
-            forget(session)
-            throw error
-        }
+        let connection = listener.adopt(
+            channel, at: address, of: .member(member.member.id, cluster: member.clusterName))
+        try channel.pipeline.syncOperations.addHandler(ServerConnection(connection, hub: self, isFromMember: true))
     }
 
     /// Gives a place to a client that sent its hello.
@@ -134,31 +119,13 @@ final class ClientConnections {
     }
 
     func greeted(_ session: ServerConnection) {
-        tracer.debug(.clientConnected, "a client connected", fields: [.address(session.address)])
-    }
-
-    func refused(_ reason: String, at address: String) {
-        tally.turnedAway()
-        guard let untold = refusals.next() else { return }
-        tracer.event(
-            .clientRefused, "a client was refused: \(reason)",
-            fields: [.address(address), .reason(reason)] + (untold > 0 ? [.count(untold)] : []))
-    }
-
-    func ended(_ session: ServerConnection) {
-        forget(session)
-        if sessions.isEmpty { finishDraining() }
+        tracer.debug(.clientConnected, "a client connected", fields: [.address(session.connection.address)])
     }
 
     /// Removes a connection that is being closed, so that its place is free.
     func leaves(_ session: ServerConnection) {
         clients.remove(ObjectIdentifier(session))
         operators.remove(ObjectIdentifier(session))
-    }
-
-    private func forget(_ session: ServerConnection) {
-        leaves(session)
-        if sessions.removeValue(forKey: ObjectIdentifier(session)) != nil { tally.disconnected() }
     }
 
     // MARK: Writing
@@ -178,14 +145,17 @@ final class ClientConnections {
     /// Closes the connections that take none of their answers in the next two seconds, if others still need the room.
     func checkReaders() {
         guard !exchange(&isCheckingReaders, with: true) else { return }
-        let suspects = sessions.values.filter { !$0.unread.isEmpty }.map { ($0, $0.unread.progress) }
+        let sessions = listener.channels.compactMap {
+            try? $0.pipeline.syncOperations.handler(type: ServerConnection.self)
+        }
+        let suspects = sessions.filter { !$0.unread.isEmpty }.map { ($0, $0.unread.progress) }
         eventLoop.assumeIsolated().scheduleTask(in: .seconds(2)) { [self] in
             isCheckingReaders = false
             guard !unread.hasRoom else { return }
             for (session, progress) in suspects where session.unread.progress == progress {
                 session.giveUpFrame("the client does not read its answers, and others need the room")
             }
-            if !sessions.isEmpty { checkReaders() }
+            if !listener.channels.isEmpty { checkReaders() }
         }
     }
 
@@ -194,30 +164,17 @@ final class ClientConnections {
     /// Answers pending requests, refuses new ones, and closes all connections after `limits.drainTimeout` at the
     /// latest.
     func drain() -> EventLoopFuture<Void> {
-        if let drained { return drained.futureResult }
-        let promise = eventLoop.makePromise(of: Void.self)
-        drained = promise
-        guard !sessions.isEmpty else {
-            finishDraining()
-            return promise.futureResult
-        }
-        drainDeadline = eventLoop.assumeIsolated().scheduleTask(in: limits.drainTimeout.timeAmount) { [self] in
-            for session in sessions.values { session.abandon() }
-            finishDraining()
-        }
-        for session in sessions.values { session.drain() }
-        return promise.futureResult
-    }
-
-    private func finishDraining() {
-        drainDeadline?.cancel()
-        drainDeadline = nil
-        guard let drained, sessions.isEmpty else { return }
-        relay?.close()
-        relay = nil
-        outbox.close()
-        // A promise can be completed only once.
-        drained.succeed()
+        if let drained { return drained }
+        isDraining = true
+        let deadline = eventLoop.scheduleTask(in: limits.drainTimeout.timeAmount) { [listener] in listener.closeAll() }
+        let end = listener.drain(on: eventLoop).assumeIsolated().map { [self] in
+            deadline.cancel()
+            relay?.close()
+            relay = nil
+            outbox.close()
+        }.nonisolated()
+        drained = end
+        return end
     }
 }
 

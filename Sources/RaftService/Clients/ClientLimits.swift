@@ -1,5 +1,7 @@
 import RaftClient
 package import RaftCore
+import RaftNetwork
+import RaftTracing
 
 /// The limits and permissions of the client listener. Each property says what happens when its limit is reached.
 package struct ClientLimits: Hashable, Sendable {
@@ -79,4 +81,22 @@ package struct ClientLimits: Hashable, Sendable {
 
     /// `maximumSockets`, but never more than twice `maximumConnections`.
     var effectiveSockets: Int { min(2 * maximumConnections, maximumSockets) }
+
+    /// Returns the options of a listener with these limits.
+    ///
+    /// TLS admits each certificate of the cluster: the protocol tells a refused client the reason, and each request
+    /// says which role it needs.
+    func listenerOptions(certificates: Certificates?, tracer: RaftTracer, tally: ClientTally) -> Listener.Options {
+        var options = Listener.Options(
+            names: ("a client", "clients"), overflow: .refuse(advice: "close some, or use another node"))
+        // Refused connections stay open until the client has read the reason, so their number is limited too.
+        options.sockets.maximumConnections = effectiveSockets
+        options.sockets.certificates = certificates
+        options.sockets.allowInsecureTCP = allowInsecureTCP
+        options.sockets.allowedUserIDs = allowedUserIDs
+        options.sockets.fileMode = fileMode
+        options.sockets.tracer = tracer
+        options.onRefusal = { tally.turnedAway() }
+        return options
+    }
 }

@@ -11,11 +11,8 @@ import Synchronization
 /// request does not change threads.
 package final class ClientServer: Sendable {
     let eventLoop: any EventLoop
-    private let limits: ClientLimits
-    private let certificates: Certificates?
-    private let tracer: RaftTracer
     let hub: NIOLoopBoundBox<ClientConnections>
-    private let listeners: ListenerSet
+    private let listener: Listener
     /// The first shutdown. Later ones only wait for it, because the event loop may have ended by then.
     private let stopping = Mutex<Task<Void, Never>?>(nil)
 
@@ -45,37 +42,22 @@ package final class ClientServer: Sendable {
         tally: ClientTally = ClientTally()
     ) {
         self.eventLoop = eventLoop
-        self.limits = limits
-        self.certificates = certificates
-        self.tracer = tracer
-        listeners = ListenerSet(for: "clients", on: eventLoop)
+        let listener = Listener(
+            limits.listenerOptions(certificates: certificates, tracer: tracer, tally: tally), on: eventLoop)
+        self.listener = listener
         hub = .makeBoxSendingValue(
             ClientConnections(
-                service: service, limits: limits, eventLoop: eventLoop, tracer: tracer, tally: tally, objection: admit),
+                service: service, listener: listener, limits: limits, eventLoop: eventLoop, tracer: tracer,
+                tally: tally, objection: admit),
             eventLoop: eventLoop)
     }
 
-    /// Listens on all addresses.
-    /// - Parameter inherited: Sockets that another process (systemd) has bound, by address.
-    /// - Returns: The addresses. A port 0 is replaced by the port that the kernel chose.
-    /// - Throws: `TransportError` with one line that says what to do. The server then does not listen on any address.
+    /// Listens on all addresses, as `Listener.listen` does.
     @discardableResult
     package func start(
         listening addresses: [RaftAddress], inherited: [RaftAddress: CInt] = [:]
     ) async throws -> [RaftAddress] {
-        var options = SocketListener.Options()
-        options.allowInsecureTCP = limits.allowInsecureTCP
-        if !limits.allowInsecureTCP { options.certificates = certificates }
-        // The client gets the reason itself, and each request says which role it needs.
-        options.admit = { _ in nil }
-        options.maximumConnections = limits.effectiveSockets
-        options.allowedUserIDs = limits.allowedUserIDs
-        options.fileMode = limits.fileMode
-        options.tracer = tracer
-        return try await listeners.listen(
-            on: addresses, inherited: inherited, options: options,
-            refused: { [hub] in hub.value.refused($0, at: "\($1)") },
-            accepted: { [hub] in try hub.value.accepted($0, at: $1) })
+        try await listener.listen(on: addresses, inherited: inherited) { [hub] in try hub.value.accepted($0) }
     }
 
     /// Relays requests to the leader over `transport`, and serves those that other members relay (rule W11).
@@ -104,6 +86,7 @@ package final class ClientServer: Sendable {
         eventLoop.execute { [hub] in
             hub.value.limits.maximumConnections = maximumConnections
             hub.value.limits.drainTimeout = drainTimeout
+            hub.value.listener.setMaximumConnections(hub.value.limits.effectiveSockets)
         }
     }
 
@@ -122,7 +105,7 @@ package final class ClientServer: Sendable {
     }
 
     private func drain() async {
-        await listeners.close()
+        await listener.stopListening()
         // An event loop that was shut down has no connections.
         try? await eventLoop.flatSubmit { [hub] in hub.value.drain() }.get()
     }

@@ -26,8 +26,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         case ended
     }
 
-    /// The address to which the client has connected.
-    let address: String
+    let connection: Listener.Connection
+    /// The owner of the client's certificate, or the member that relays. Nil for a client without TLS.
+    let owner: CertifiedIdentity?
     /// Whether the client is another member, which relays the requests of its own clients (rule W11).
     let isFromMember: Bool
     let hub: ClientConnections
@@ -53,9 +54,6 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private var queriesToRelay: Deque<(id: UInt64, start: () -> Void)> = []
     /// Whether requests that need the leader are relayed to it.
     @exclusivity(unchecked) private(set) var allowsRelay = false
-    /// The owner of the client's certificate, or the member that relays. Nil for a client without TLS, and until the
-    /// certificate is verified.
-    @exclusivity(unchecked) private(set) var owner: CertifiedIdentity?
     /// Closures that abandon the unanswered membership changes, by request.
     @exclusivity(unchecked) var changes: [UInt64: @Sendable () -> Void] = [:]
     /// Nil until the client asks for a stream.
@@ -74,19 +72,19 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// The greatest frame length that this client accepts.
     private(set) var peerMaximumLength = ClientProtocol.maximumHandshakeLength
 
-    /// - Parameter member: The member that relays requests over this connection; nil for a client.
-    init(hub: ClientConnections, address: String, member: CertifiedIdentity? = nil) {
+    init(_ connection: Listener.Connection, hub: ClientConnections, isFromMember: Bool = false) {
+        self.connection = connection
         self.hub = hub
-        self.address = address
-        isFromMember = member != nil
-        owner = member
+        self.isFromMember = isFromMember
+        owner = connection.owner
         unread = UnreadAnswers(limit: hub.limits.pausingUnsentBytes, all: hub.unread)
     }
 
     // MARK: Channel events
 
-    func channelActive(context: ChannelHandlerContext) {
+    func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
+        hub.tally.connected()
         if let host = context.remoteAddress?.ipAddress {
             client = .host(host)
         } else {
@@ -118,11 +116,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        switch event as? CertificateEvent {
-        case .verified(let owner)?: self.owner = owner
-        case .replaced(let time)?: retire(within: time)
-        case nil: break
-        }
+        if case .replaced(let time)? = event as? CertificateEvent { retire(within: time) }
+        if event is ChannelShouldQuiesceEvent { drain() }
         context.fireUserInboundEventTriggered(event)
     }
 
@@ -354,7 +349,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     // MARK: Closing
 
     /// Refuses new requests, and closes the connection after the last answer.
-    func drain() {
+    private func drain() {
         switch phase {
         case .greeting, .answering: refuse(Goodbye(.stopping, "this node is shutting down"))
         case .open: leaveIfIdle()
@@ -384,10 +379,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     /// Closes the connection immediately.
-    func abandon() {
-        let context = context
+    private func abandon() {
         ended()
-        context?.close(promise: nil)
+        connection.close()
     }
 
     private func refuse(_ goodbye: Goodbye) {
@@ -395,7 +389,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         case .leaving, .ended: return
         case .greeting, .answering, .open: break
         }
-        if goodbye.reason != .stopping { hub.refused(goodbye.message, at: address) }
+        if goodbye.reason != .stopping { connection.logRefusal(goodbye.message) }
         leave(goodbye)
     }
 
@@ -443,7 +437,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         while let query = queriesToRelay.popFirst() { query.start() }
         streams?.end()
         if streams != nil, !hub.turns.begin() { waitForTurn() } else { closeStreams(atMost: .max) }
-        hub.ended(self)
+        hub.leaves(self)
+        hub.tally.disconnected()
     }
 
     private func closeStreams(atMost steps: Int) {

@@ -55,7 +55,7 @@ final class FakeNode: Sendable {
         var options = SocketListener.Options()
         options.allowInsecureTCP = true
         let listener = try await SocketListener.listen(
-            on: address, eventLoop: MultiThreadedEventLoopGroup.singleton.next(), options: options,
+            on: address, eventLoops: MultiThreadedEventLoopGroup.singleton.next(), options: options,
             refused: { _ in },
             initializer: { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -77,7 +77,7 @@ final class FakeNode: Sendable {
         var options = SocketListener.Options()
         options.allowInsecureTCP = true
         let listener = try await SocketListener.listen(
-            on: address, eventLoop: MultiThreadedEventLoopGroup.singleton.next(), options: options,
+            on: address, eventLoops: MultiThreadedEventLoopGroup.singleton.next(), options: options,
             refused: { _ in }, initializer: { $0.eventLoop.makeSucceededVoidFuture() })
         return FakeNode(address: address, listener: listener, log: RequestLog())
     }

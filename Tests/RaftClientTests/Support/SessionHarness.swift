@@ -23,8 +23,11 @@ final class SessionHarness {
     ) {
         service = FakeService(echo: echo)
         loop = EmbeddedEventLoop()
+        let tracer = RaftTracer(sink: sink, level: .debug)
+        let tally = ClientTally()
+        let listener = Listener(limits.listenerOptions(certificates: nil, tracer: tracer, tally: tally), on: loop)
         hub = ClientConnections(
-            service: service, limits: limits, eventLoop: loop, tracer: RaftTracer(sink: sink, level: .debug),
+            service: service, listener: listener, limits: limits, eventLoop: loop, tracer: tracer, tally: tally,
             objection: objection)
     }
 
@@ -32,20 +35,26 @@ final class SessionHarness {
     /// - Parameters:
     ///   - staysOpen: Whether the client continues to read, and does not close its end.
     ///   - host: The host of the client; nil for this host.
-    func accept(staysOpen: Bool = false, from host: String? = nil) throws -> EmbeddedChannel {
+    ///   - owner: The owner of the client's certificate; nil for a connection without TLS.
+    func accept(staysOpen: Bool = false, from host: String? = nil, as owner: CertifiedIdentity? = nil) throws
+        -> EmbeddedChannel
+    {
         let channel = EmbeddedChannel(loop: loop)
         if staysOpen { try channel.pipeline.syncOperations.addHandler(OpenSocket()) }
-        try hub.accepted(channel, at: RaftAddress("unix:@harness"))
+        let hub = NIOLoopBound(hub, eventLoop: loop)
+        try hub.value.listener.accept(channel, at: "unix:@harness", hasTLS: owner != nil) { try hub.value.accepted($0) }
         let client = try host.map { try SocketAddress(ipAddress: $0, port: 1) }
         try channel.connect(to: client ?? SocketAddress(unixDomainSocketPath: "/harness")).wait()
+        if let owner { channel.pipeline.fireUserInboundEventTriggered(CertificateEvent.verified(owner)) }
         return channel
     }
 
     /// Returns a connection on which both sides have sent their hello.
     func greeted(
-        maximumFrameLength: Int = 1 << 20, from host: String? = nil, isDirect: Bool = false
+        maximumFrameLength: Int = 1 << 20, from host: String? = nil, isDirect: Bool = false,
+        as owner: CertifiedIdentity? = nil
     ) throws -> EmbeddedChannel {
-        let channel = try accept(from: host)
+        let channel = try accept(from: host, as: owner)
         try send(ClientHello(maximumFrameLength: maximumFrameLength, isDirect: isDirect), on: channel)
         loop.run()
         _ = try received(on: channel)

@@ -1,0 +1,58 @@
+import NIOCore
+import RaftNetwork
+
+/// The handler in front of those of a gateway. It asks them to finish when the daemon stops or has new certificates,
+/// and ends the connection of a member that was removed (rule N3).
+final class GatewayConnection: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    private enum Phase { case open, quiescing, refused }
+
+    private let connection: Listener.Connection
+    /// The owner of the client's certificate, if that is a member.
+    private let member: CertifiedIdentity?
+    private let admit: @Sendable (CertifiedIdentity) -> String?
+    private var phase = Phase.open
+
+    /// - Parameter admit: Returns why the owner of a certificate may not be a client, or nil.
+    init(_ connection: Listener.Connection, admit: @escaping @Sendable (CertifiedIdentity) -> String?) {
+        self.connection = connection
+        self.admit = admit
+        member = connection.owner?.member == nil ? nil : connection.owner
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        let isReplaced = if case .replaced? = event as? CertificateEvent { true } else { false }
+        guard isReplaced || event is ChannelShouldQuiesceEvent else {
+            return context.fireUserInboundEventTriggered(event)
+        }
+        // The gateway is asked only once.
+        guard phase == .open else { return }
+        phase = .quiescing
+        context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        checkMember()
+        if phase != .refused { context.fireChannelRead(data) }
+    }
+
+    func flush(context: ChannelHandlerContext) {
+        // A client that follows a stream may never send again.
+        checkMember()
+        context.flush()
+    }
+
+    private func checkMember() {
+        guard let member, phase != .refused, let refusal = admit(member) else { return }
+        refuse("the certificate of \(member) is not accepted: \(refusal)")
+    }
+
+    /// Logs the reason and closes the connection. The gateway gets no further byte.
+    func refuse(_ reason: String) {
+        phase = .refused
+        connection.logRefusal(reason)
+        connection.close()
+    }
+}

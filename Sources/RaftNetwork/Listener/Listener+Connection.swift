@@ -1,0 +1,89 @@
+package import NIOCore
+package import RaftCore
+
+extension Listener {
+    /// A connection of a listener, and the client at its other end.
+    package struct Connection: Sendable {
+        package let channel: any Channel
+        /// The address to which the client has connected.
+        package let address: String
+        let listener: Listener
+        /// The owner of the client's certificate. Nil without TLS, and for an anonymous client.
+        package internal(set) var owner: CertifiedIdentity?
+        /// The role of the client. Nil for an anonymous client, which has used TLS without a certificate.
+        package internal(set) var role: ClientRole?
+        /// The protocol that ALPN has chosen, if any.
+        package internal(set) var applicationProtocol: String?
+
+        /// Keeps a further connection from taking the slot of this one. See ``Listener/Overflow/evictOldest``.
+        package func protectFromEviction() { listener.protectFromEviction(channel) }
+
+        /// Logs why the client is refused. The connection stays open, so that the protocol can tell the client.
+        package func logRefusal(_ reason: String) { listener.logRefusal(reason, at: address) }
+
+        /// Closes the socket at once. It waits neither for a handler nor for the farewell of TLS, by which a client
+        /// could keep the descriptor for seconds.
+        package func close() { channel.closeSocket() }
+    }
+}
+
+/// The handler that waits until the client of a new connection is known, and then makes way for the protocol.
+final class ClientIdentifier: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+
+    private var connection: Listener.Connection
+    private let hasTLS: Bool
+    private let serve: Listener.Serve
+
+    init(_ connection: Listener.Connection, hasTLS: Bool, serve: @escaping Listener.Serve) {
+        self.connection = connection
+        self.hasTLS = hasTLS
+        self.serve = serve
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        if !hasTLS { handOver(context, as: connection.listener.options.roleWithoutTLS) }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .verified(let owner)? = event as? CertificateEvent {
+            connection.owner = owner
+            handOver(context, as: owner.role)
+        } else if event is AnonymousClient {
+            handOver(context, as: nil)
+        } else if let negotiated = event as? NegotiatedProtocol {
+            connection.applicationProtocol = negotiated.name
+        } else if event is ChannelShouldQuiesceEvent {
+            connection.close()
+        }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { connection.close() }
+
+    private func handOver(_ context: ChannelHandlerContext, as role: ClientRole?) {
+        connection.role = role
+        context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
+        do {
+            try serve(connection)
+        } catch {
+            connection.logRefusal("\(error)")
+            connection.close()
+        }
+    }
+}
+
+/// A handler that does nothing. As the first of a pipeline, it has only the socket in front of it.
+private final class SocketEnd: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+}
+
+extension Channel {
+    /// Closes the socket, and passes by all handlers on the way there.
+    func closeSocket() {
+        guard eventLoop.inEventLoop else { return eventLoop.execute { self.closeSocket() } }
+        let end = SocketEnd()
+        // These fail only for a channel that is closed.
+        try? pipeline.syncOperations.addHandler(end, position: .first)
+        try? pipeline.syncOperations.context(handler: end).close(promise: nil)
+    }
+}
