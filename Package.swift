@@ -14,15 +14,19 @@ let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioHTTP1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
-let nioSSL: [Target.Dependency] = [
+let tls: [Target.Dependency] = [
     .product(name: "NIOEmbedded", package: "swift-nio", condition: .when(traits: ["TLS"])),
     .product(name: "NIOTLS", package: "swift-nio", condition: .when(traits: ["TLS"])),
     .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
+    .product(name: "X509", package: "swift-certificates", condition: .when(traits: ["TLS"])),
+    .product(name: "SwiftASN1", package: "swift-asn1", condition: .when(traits: ["TLS"])),
+    .product(name: "Crypto", package: "swift-crypto", condition: .when(traits: ["TLS"])),
 ]
 let etcdProtocols: [Target.Dependency] = [
     .product(name: "NIOHPACK", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
     .product(name: "NIOHTTP2", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
     .product(name: "SwiftProtobuf", package: "swift-protobuf", condition: .when(traits: ["Etcd"])),
+    .product(name: "Crypto", package: "swift-crypto", condition: .when(traits: ["Etcd"])),
 ]
 let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
@@ -55,7 +59,7 @@ let sources: [Target] = [
 
     // Network.
     module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum", deque]),
-    module("RaftNetwork", core + ["RaftPlatform", nioCore, nioPosix] + nioSSL),
+    module("RaftNetwork", core + ["RaftPlatform", nioCore, nioPosix] + tls),
 
     // Observation.
     module("RaftTracing", ["RaftCoding", "RaftPlatform", logging, tracing]),
@@ -219,10 +223,10 @@ let package = Package(
             description: "Checks invariants also in release builds, and lists the mutations. For tests only."),
         .trait(
             name: "TLS",
-            description: "Encrypts TCP with mutual TLS; builds BoringSSL, which takes some minutes."),
+            description: "Encrypts TCP with mutual TLS; builds BoringSSL and swift-certificates, for some minutes."),
         .trait(
             name: "Etcd",
-            description: "Lets raftd speak etcd's API; builds swift-nio-http2 and swift-protobuf."),
+            description: "Lets raftd speak etcd's API; builds swift-nio-http2, swift-protobuf and swift-crypto."),
         .trait(name: "SQLite", description: "Replicates SQLite databases; builds GRDB, and needs libsqlite3."),
         .default(enabledTraits: ["Journald"]),
         .trait(name: "MaxTraceLevelDebug", description: "Compiles out events and swift-log records below debug."),
@@ -236,6 +240,9 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
         .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
+        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
+        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
+        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.0"),
         .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),

@@ -222,18 +222,5 @@ struct EtcdCallTests {
                 client.send("GET /readyz HTTP/1.0\r\n\r\n").hasPrefix("HTTP/1.0 503") && !client.socket.isActive)
         }
     }
-
-    @Test("SHA-256 has the values of the standard")
-    func digest() {
-        for (text, start) in [
-            ("abc", [0xba, 0x78, 0x16, 0xbf]),
-            ("abcdbcdecdefdefgefghfghighijhijkijkljklmklmnlmnomnopnopq", [0x24, 0x8d, 0x6a, 0x61]),
-        ] as [(String, [UInt8])] {
-            var digest = SHA256()
-            for byte in text.utf8 { digest.add([byte]) }
-            let result = digest.finish()
-            #expect(result.starts(with: start))
-        }
-    }
 }
 #endif

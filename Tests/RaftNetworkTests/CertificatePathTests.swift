@@ -99,13 +99,43 @@ struct CertificatePathTests {
 
     @Test(
         "Members and authorities may have each usual type of key",
-        arguments: ["EC -pkeyopt ec_paramgen_curve:P-384", "EC -pkeyopt ec_paramgen_curve:P-521", "ed25519", "RSA"])
+        arguments: [
+            "EC -pkeyopt ec_paramgen_curve:P-384", "EC -pkeyopt ec_paramgen_curve:P-521", "ed25519", "RSA",
+            "RSA -pkeyopt rsa_keygen_bits:1024",
+        ])
     func keys(type: String) async throws {
         for name in ["root", "member-1", "member-2"] { try test.makeKey(name, type: type) }
         try test.issueAuthority("root")
         try issue(1, 2, by: "root")
         try trust("root")
         try Certificates.check(files(), of: Self.owner, withKey: false)
+        let server = try start()
+        #expect(try await connect(to: server) == [])
+        server.revoke([try #require(KeyFingerprint(try test.fingerprint("member-2")))])
+        try await expectRefusal(by: server, "has the revoked key")
+    }
+
+    @Test(
+        "A certificate works that BoringSSL verifies, even if swift-certificates would refuse it",
+        arguments: [
+            ("-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest", ""),
+            // The default CA:false is spelled out, and the key usage has bits of padding that are not marked as such.
+            ("", "basicConstraints = DER:30:03:01:01:00\nkeyUsage = DER:03:02:00:80"),
+            ("", (1...40).map { "1.2.3.\($0) = ASN1:NULL" }.joined(separator: "\n")),
+        ])
+    func unusual(signing: String, extensions: String) async throws {
+        try test.makeKey("root", type: "RSA")
+        try test.issueAuthority("root")
+        try trust("root")
+        for id in 1...2 {
+            try test.run(
+                """
+                printf 'subjectAltName = URI:raft://demo/members/\(id)\\n\(extensions)\\n' >extensions &&
+                openssl x509 -req -in member-\(id).csr -CA root.pem -CAkey root.key -set_serial \(id) -sha256 \
+                \(signing) -extfile extensions -out member-\(id).pem
+                """)
+        }
+        try Certificates.check(files(), of: Self.owner)
         #expect(try await connect(to: start()) == [])
     }
 
@@ -188,6 +218,8 @@ struct CertificatePathTests {
         .middle("authority “middle”, which may not sign certificates", "basicConstraints = CA:false"),
         .middle("authority “middle”, which lacks the extended key usage", "extendedKeyUsage = serverAuth"),
         .middle("has the constraint requireExplicitPolicy", "policyConstraints = requireExplicitPolicy:0"),
+        // A length in more bytes than it needs, which BoringSSL reads and DER forbids.
+        .leaf("has the constraint requireExplicitPolicy: issue", "policyConstraints = DER:30:81:03:80:01:00"),
         .middle("breaks the name constraints", "nameConstraints = permitted;URI:example.com"),
         Fault("allows too few intermediate authorities") {
             try $0.issueAuthority("upper", signer: "root", extensions: "basicConstraints = CA:true, pathlen:0")
@@ -362,19 +394,6 @@ struct CertificatePathTests {
             #expect(throws: TransportError.self) { _ = try running.reload() },
         ]
         #expect(errors.allSatisfy { $0?.message.contains("has the revoked key") == true }, "\(errors)")
-    }
-
-    @Test(
-        "A fingerprint is SHA-256, also where the padding takes another block",
-        arguments: [
-            (0, "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
-            (55, "9f4390f8d30c2dd92ec9f095b65e2b9ae9b0a925a5258e241c9f1e910f734318"),
-            (56, "b35439a4ac6f0948b6d6f9e3c6af0f5f590ce20f1bde7090ef7970686ec6738a"),
-            (64, "ffe054fe7ae0cb6dc65c3af9b61d5209f439851db43d0ba5997337df154668eb"),
-            (300, "9835fa6bf4e20a9b9ea812506302e98982721a6cf8d2cae67af57129bf21ae90"),
-        ])
-    func fingerprint(length: Int, hash: String) {
-        #expect(KeyFingerprint(ofKey: [UInt8](repeating: 0x61, count: length)) == KeyFingerprint(hash))
     }
 }
 #endif

@@ -1,4 +1,6 @@
 #if Etcd
+import Crypto
+import FoundationEssentials
 import RaftCore
 import RaftKeyValue
 import RaftMembership
@@ -113,7 +115,7 @@ extension EtcdServer {
                 var range: RangeRequest? = RangeRequest(.all, revision: revision)
                 while let request = range {
                     let page = try machine.range(request)
-                    for item in page.items { digest.add(try PBItem(item).serializedBytes()) }
+                    for item in page.items { digest.update(data: try PBItem(item).serializedBytes() as [UInt8]) }
                     range = request.next(after: page)
                 }
                 var next = machine.compactedRevision + 1
@@ -121,14 +123,14 @@ extension EtcdServer {
                     let page = try machine.events(
                         in: .all, from: next, withPrevious: false, cutAt: KeyValueLimits.pageBytes)
                     for event in page.events where event.revision <= revision {
-                        digest.add(try PBEvent(event).serializedBytes())
+                        digest.update(data: try PBEvent(event).serializedBytes() as [UInt8])
                     }
                     next = page.next
                 }
                 var reply = PBHashReply()
                 reply.header = header.at(machine.revision)
                 reply.hashRevision = revision
-                reply.hash = digest.finish().prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
+                reply.hash = Array(digest.finalize()).prefix(4).reduce(0) { $0 << 8 | UInt32($1) }
                 reply.compactRevision = machine.compactedRevision > 0 ? machine.compactedRevision : -1
                 return reply
             }

@@ -1,4 +1,5 @@
 #if Etcd
+import Crypto
 import FoundationEssentials
 import NIOCore
 import RaftCore
@@ -48,13 +49,13 @@ final class SnapshotStream: CallHandler {
         var digest = SHA256()
         var remaining = backup.fileSize + UInt64(padding.count)
         func add(_ bytes: [UInt8]) async throws {
-            digest.add(bytes)
+            digest.update(data: bytes)
             remaining -= min(remaining, UInt64(bytes.count))
             if !bytes.isEmpty { try await send(bytes, remaining) }
         }
         try await backup.write(to: add)
         try await add(padding)
-        try await send(digest.finish(), 0)
+        try await send(Array(digest.finalize()), 0)
     }
 
     /// - Returns: A future that succeeds when the call has room for the next part.

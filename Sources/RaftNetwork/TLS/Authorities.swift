@@ -1,5 +1,6 @@
 #if TLS
 import NIOSSL
+import SwiftASN1
 
 /// The authorities that a process trusts.
 struct Authorities: Sendable {
@@ -22,8 +23,7 @@ struct Authorities: Sendable {
                 roots.append(each.certificate)
                 continue
             }
-            let label = "TRUSTED CERTIFICATE-----\n"
-            let text = "-----BEGIN \(label)\(Self.base64(each.bytes + mark))-----END \(label)"
+            let text = PEMDocument(type: "TRUSTED CERTIFICATE", derBytes: each.bytes + mark).pemString
             roots += try NIOSSLCertificate.fromPEMBytes(Array(text.utf8))
         }
         return .certificates(roots)
@@ -47,19 +47,6 @@ struct Authorities: Sendable {
                 return !keepingValid && new.issuer == old.issuer && new.notAfter > old.notAfter
             }
         }
-    }
-
-    /// Returns the bytes in lines of Base64, as in PEM format.
-    private static func base64(_ bytes: [UInt8]) -> String {
-        let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/")
-        var text = ""
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let group = bytes[start...].prefix(3)
-            let bits: Int = group.reduce(0) { $0 << 8 | Int($1) } << (8 * (3 - group.count))
-            for place in 0..<4 { text.append(place <= group.count ? digits[(bits >> (18 - 6 * place)) & 63] : "=") }
-            if start % 48 == 45 || start + 3 >= bytes.count { text += "\n" }
-        }
-        return text
     }
 }
 #endif

@@ -1,23 +1,66 @@
 #if TLS
 import NIOSSL
 import RaftTracing
+import SwiftASN1
+import X509
 
 /// The fields of a certificate, which need not be trusted.
+///
+/// They serve to find the path, to revoke keys, and to explain a refusal. BoringSSL alone verifies, so an extension
+/// that swift-certificates cannot decode counts as absent.
 struct CertificateFields: Equatable, Sendable {
-    /// The last number in the identifier of an extension, 2.5.29.x. These are all that BoringSSL knows.
-    private enum Extension: UInt8 {
-        case subjectKeyID = 14
-        case keyUsage = 15
-        case alternativeNames = 17
-        case basicConstraints = 19
-        case nameConstraints = 30
-        case policies = 32
-        case policyMappings = 33
-        case authorityKeyID = 35
-        case policyConstraints = 36
-        case extendedKeyUsage = 37
-        case inhibitAnyPolicy = 54
+    /// The signed part of a certificate (RFC 5280, section 4.1).
+    ///
+    /// `X509.Certificate` would refuse certificates that TLS can use, such as those signed with RSA-PSS, and those
+    /// whose defect we must name. It also does not keep the bytes of the key, which the fingerprint needs.
+    private struct Body: Sendable {
+        let serial: Certificate.SerialNumber?
+        let issuer: ArraySlice<UInt8>
+        let subject: ArraySlice<UInt8>
+        let key: ArraySlice<UInt8>
+        /// The algorithm of the key, and its curve if it has one.
+        let keyType: [ASN1ObjectIdentifier]
+        let extensions: [Certificate.Extension]
+
+        init?(_ bytes: [UInt8]) {
+            guard let signed = try? DER.parse(bytes).children.first else { return nil }
+            // The version is optional.
+            let fields = signed.children.filter { !$0.hasTag(0) }
+            guard fields.count >= 6, let algorithm = fields[5].children.first else { return nil }
+            serial = try? Certificate.SerialNumber(bytes: ArraySlice<UInt8>(derEncoded: fields[0]))
+            issuer = fields[2].encodedBytes
+            subject = fields[4].encodedBytes
+            key = fields[5].encodedBytes
+            keyType = algorithm.children.compactMap { try? ASN1ObjectIdentifier(derEncoded: $0) }
+            let list = fields.first { $0.hasTag(3) }?.children.first?.children ?? []
+            extensions = list.compactMap { Self.decodeExtension($0.children) }
+            guard extensions.count == list.count else { return nil }
+        }
+
+        /// Decodes an extension, also one that spells out `critical: false`, as some authorities do against DER.
+        private static func decodeExtension(_ parts: [ASN1Node]) -> Certificate.Extension? {
+            guard let first = parts.first, let oid = try? ASN1ObjectIdentifier(derEncoded: first),
+                let last = parts.last, let value = try? ASN1OctetString(derEncoded: last)
+            else { return nil }
+            let isCritical = parts.count > 2 && (try? Bool(derEncoded: parts[1])) != false
+            return Certificate.Extension(oid: oid, critical: isCritical, value: value.bytes)
+        }
     }
+
+    /// The identifiers of all extensions that BoringSSL knows.
+    private static let knownExtensions: [ASN1ObjectIdentifier] = [
+        .X509ExtensionID.subjectKeyIdentifier, .X509ExtensionID.authorityKeyIdentifier, .X509ExtensionID.keyUsage,
+        .X509ExtensionID.extendedKeyUsage, .X509ExtensionID.subjectAlternativeName, .X509ExtensionID.basicConstraints,
+        .X509ExtensionID.nameConstraints, .policies, .policyMappings, .policyConstraints, .inhibitAnyPolicy,
+    ]
+
+    /// The keys with which BoringSSL can sign and verify: RSA, Ed25519, P-256, P-384 and P-521.
+    private static let usableKeyTypes: [[ASN1ObjectIdentifier]] = [
+        [.AlgorithmIdentifier.rsaEncryption], [.ed25519Key],
+        [.AlgorithmIdentifier.idEcPublicKey, .NamedCurves.secp256r1],
+        [.AlgorithmIdentifier.idEcPublicKey, .NamedCurves.secp384r1],
+        [.AlgorithmIdentifier.idEcPublicKey, .NamedCurves.secp521r1],
+    ]
 
     let certificate: NIOSSLCertificate
     /// The certificate in the format DER.
@@ -27,13 +70,8 @@ struct CertificateFields: Equatable, Sendable {
     /// Seconds since 1970.
     let notBefore: Int64
     let notAfter: Int64
-    let issuer: DER?
-    let subject: DER?
-    /// The public key with its type.
-    let key: DER?
-    private let serial: DER?
-    private var extensions: [Extension: DER] = [:]
-    private var hasUnknownCriticalExtension = false
+    /// Nil if BoringSSL has accepted bytes that are not valid DER. Such a certificate is refused.
+    private let body: Body?
 
     init(_ certificate: NIOSSLCertificate) {
         self.certificate = certificate
@@ -43,26 +81,31 @@ struct CertificateFields: Equatable, Sendable {
         identity = owners.count == 1 ? owners[0] : nil
         notBefore = Int64(certificate.notValidBefore)
         notAfter = Int64(certificate.notValidAfter)
-        // RFC 5280, section 4.1. The version is optional.
-        let body: DER? = DER(bytes[...])?.children.first
-        let fields: [DER] = (body?.children ?? []).filter { $0.tag != 0xA0 }
-        serial = fields.first
-        issuer = fields.dropFirst(2).first
-        subject = fields.dropFirst(4).first
-        key = fields.dropFirst(5).first
-        for each in body?[tag: 0xA3]?.children.first?.children ?? [] {
-            let id = Array(each[tag: 0x06]?.content ?? [])
-            if id.count == 3, id.starts(with: [0x55, 0x1D]), let known = Extension(rawValue: id[2]) {
-                extensions[known] = each[tag: 0x04]?.children.first
-            } else if let critical = each[tag: 0x01]?.content.first, critical != 0 {
-                hasUnknownCriticalExtension = true
-            }
-        }
+        body = Body(bytes)
     }
 
     static func == (lhs: Self, rhs: Self) -> Bool { lhs.bytes == rhs.bytes }
 
-    var fingerprint: KeyFingerprint { KeyFingerprint(ofKey: key?.bytes ?? []) }
+    /// The names of the issuer and the subject, and the public key with its type, as the certificate encodes them.
+    var issuer: ArraySlice<UInt8>? { body?.issuer }
+    var subject: ArraySlice<UInt8>? { body?.subject }
+    var key: ArraySlice<UInt8>? { body?.key }
+
+    var fingerprint: KeyFingerprint { KeyFingerprint(ofKey: key ?? []) }
+
+    private func find<Value>(_ oid: ASN1ObjectIdentifier, _ decode: (Certificate.Extension) throws -> Value) -> Value? {
+        body?.extensions.first { $0.oid == oid }.flatMap { try? decode($0) }
+    }
+
+    private var constraints: BasicConstraints? { find(.X509ExtensionID.basicConstraints) { try BasicConstraints($0) } }
+    private var usage: KeyUsage? { find(.X509ExtensionID.keyUsage) { try KeyUsage($0) } }
+    private var purposes: ExtendedKeyUsage? { find(.X509ExtensionID.extendedKeyUsage) { try ExtendedKeyUsage($0) } }
+    private var keyID: SubjectKeyIdentifier? {
+        find(.X509ExtensionID.subjectKeyIdentifier) { try SubjectKeyIdentifier($0) }
+    }
+    private var issuerID: AuthorityKeyIdentifier? {
+        find(.X509ExtensionID.authorityKeyIdentifier) { try AuthorityKeyIdentifier($0) }
+    }
 
     /// - Parameter now: The time in seconds since 1970.
     func isValid(at now: Int64) -> Bool { notBefore <= now && now <= notAfter }
@@ -71,68 +114,70 @@ struct CertificateFields: Equatable, Sendable {
 
     /// Whether the certificate may sign others.
     var isAuthority: Bool {
-        (extensions[.basicConstraints]?[tag: 0x01]?.content.first ?? 0) != 0 && allows(keyUsage: 0x04)
+        guard case .isCertificateAuthority? = constraints else { return false }
+        return usage?.keyCertSign ?? true
     }
 
     /// Whether the certificate limits the number of authorities below it.
-    var limitsPathLength: Bool { extensions[.basicConstraints]?[tag: 0x02] != nil }
-
-    /// Whether the certificate has the policy constraint `requireExplicitPolicy`.
-    var requiresPolicy: Bool { extensions[.policyConstraints]?[tag: 0x80] != nil }
+    var limitsPathLength: Bool {
+        if case .isCertificateAuthority(maxPathLength: .some)? = constraints { true } else { false }
+    }
 
     /// Whether the certificate names one certificate of its issuer, so that a renewed one does not count.
-    var namesSerialOfIssuer: Bool { extensions[.authorityKeyID]?[tag: 0x82] != nil }
+    var namesSerialOfIssuer: Bool { issuerID?.authorityCertSerialNumber != nil }
 
     /// Returns whether this certificate names `other` as its issuer. Does not check the signature.
     func names(issuer other: CertificateFields) -> Bool {
-        let serial = extensions[.authorityKeyID]?[tag: 0x82]
-        return namesKey(of: other) && (serial == nil || serial?.content == other.serial?.content)
+        let serial = issuerID?.authorityCertSerialNumber
+        return namesKey(of: other) && (serial == nil || serial == other.body?.serial)
     }
 
     /// Returns whether the subject and the key of `other` are those of the issuer, as far as this one says.
     func namesKey(of other: CertificateFields) -> Bool {
-        guard issuer == other.subject else { return false }
-        guard let named = extensions[.authorityKeyID]?[tag: 0x80], let id = other.extensions[.subjectKeyID]
-        else { return true }
-        return named.content == id.content
+        guard let issuer, issuer == other.subject else { return false }
+        guard let named = issuerID?.keyIdentifier, let id = other.keyID else { return true }
+        return named == id.keyIdentifier
     }
 
     var isSelfSigned: Bool { names(issuer: self) }
 
     // MARK: Uses
 
-    /// Whether BoringSSL can sign and verify with the key: RSA, Ed25519, P-256, P-384 or P-521.
-    var hasUsableKey: Bool {
-        let type = key?.children.first?.children.filter { $0.tag == 0x06 }.map { Array($0.content) } ?? []
-        let curve: [UInt8] = [0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1]
-        let usable: [[[UInt8]]] = [
-            [[0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 1]], [[0x2B, 0x65, 0x70]],
-            [curve, [0x2A, 0x86, 0x48, 0xCE, 0x3D, 3, 1, 7]], [curve, [0x2B, 0x81, 4, 0, 34]],
-            [curve, [0x2B, 0x81, 4, 0, 35]],
-        ]
-        return usable.contains(type)
+    /// Whether BoringSSL can sign and verify with the key.
+    var hasUsableKey: Bool { Self.usableKeyTypes.contains(body?.keyType ?? []) }
+
+    /// Whether the certificate is refused even if BoringSSL has verified it.
+    ///
+    /// If a required policy is missing, BoringSSL reports no certificate, and swift-nio-ssl traps. A certificate that
+    /// cannot be read could require one, and its key could be revoked.
+    var isForbidden: Bool { body == nil || requiresPolicy }
+
+    /// Whether the certificate has the policy constraint `requireExplicitPolicy`, or constraints that cannot be read.
+    private var requiresPolicy: Bool {
+        (body?.extensions ?? []).contains { each in
+            guard each.oid == .policyConstraints else { return false }
+            return (try? DER.parse(each.value))?.children.contains { $0.hasTag(0) } ?? true
+        }
     }
 
     /// Returns why the certificate cannot be used by a server or a client, whatever its issuer is, or nil.
     /// - Parameter isLeaf: Whether it belongs to the process itself, and not to an authority above it.
     /// - Returns: The end of a sentence after “which”.
     func defect(forServer: Bool, isLeaf: Bool) -> String? {
+        guard let body else { return "is not encoded in valid DER: issue it again" }
         guard hasUsableKey else {
             return "has a type of key that TLS cannot use: issue it for a key of the type P-256, P-384, P-521, "
                 + "Ed25519 or RSA"
         }
-        if hasUnknownCriticalExtension {
+        if body.extensions.contains(where: { $0.critical && !Self.knownExtensions.contains($0.oid) }) {
             return "has an unknown critical extension: issue a certificate without it"
         }
         if requiresPolicy { return "has the constraint requireExplicitPolicy: issue a certificate without it" }
         if !isLeaf, !isAuthority { return "may not sign certificates: issue it with CA:true and keyCertSign" }
-        if isLeaf, !allows(keyUsage: 0x80) {
+        if isLeaf, usage?.digitalSignature == false {
             return "lacks the key usage digitalSignature: issue a certificate that has it"
         }
-        let purpose: ArraySlice<UInt8> = [0x2B, 6, 1, 5, 5, 7, 3, forServer ? 1 : 2]
-        if let purposes = extensions[.extendedKeyUsage],
-            !purposes.children.contains(where: { $0.content == purpose })
-        {
+        if purposes?.contains(forServer ? .serverAuth : .clientAuth) == false {
             return
                 "lacks the extended key usage \(forServer ? "serverAuth" : "clientAuth"): issue a certificate that "
                 + "has it"
@@ -140,18 +185,15 @@ struct CertificateFields: Equatable, Sendable {
         return nil
     }
 
-    private func allows(keyUsage bit: UInt8) -> Bool {
-        guard let usage = extensions[.keyUsage] else { return true }
-        return (usage.content.dropFirst().first ?? 0) & bit != 0
-    }
-
     // MARK: Texts
 
     /// Returns the common name in the name of a subject or an issuer, in quotes, and safe for one line of a log.
-    static func quoted(_ name: DER?) -> String {
-        let attributes = name?.children.flatMap(\.children).map(\.children) ?? []
-        let common = attributes.last { $0.first?.content == [0x55, 4, 3] } ?? attributes.last
-        return "“\(EscapedText.line(String(decoding: common?.last?.content.prefix(64) ?? [], as: UTF8.self)))”"
+    static func quoted(_ name: ArraySlice<UInt8>?) -> String {
+        let parsed = try? DistinguishedName(derEncoded: DER.parse(name ?? []))
+        let attributes = parsed?.flatMap { Array($0) } ?? []
+        let common = attributes.last { $0.type == .RDNAttributeType.commonName } ?? attributes.last
+        let text = common.flatMap { String($0.value) } ?? "?"
+        return "“\(EscapedText.line(String(decoding: text.utf8.prefix(64), as: UTF8.self)))”"
     }
 
     static func date(_ seconds: Int64) -> String {
@@ -163,5 +205,24 @@ struct CertificateFields: Equatable, Sendable {
 
 extension CertificateFields: CustomStringConvertible {
     var description: String { identity.map { "the certificate of \($0)" } ?? "a certificate that names no owner" }
+}
+
+extension ASN1Node {
+    fileprivate var children: [ASN1Node] {
+        if case .constructed(let nodes) = content { Array(nodes) } else { [] }
+    }
+
+    /// Returns whether this is the optional field that RFC 5280 writes as `[number]`.
+    fileprivate func hasTag(_ number: UInt) -> Bool {
+        identifier == ASN1Identifier(tagWithNumber: number, tagClass: .contextSpecific)
+    }
+}
+
+extension ASN1ObjectIdentifier {
+    fileprivate static let policies: Self = [2, 5, 29, 32]
+    fileprivate static let policyMappings: Self = [2, 5, 29, 33]
+    fileprivate static let policyConstraints: Self = [2, 5, 29, 36]
+    fileprivate static let inhibitAnyPolicy: Self = [2, 5, 29, 54]
+    fileprivate static let ed25519Key: Self = [1, 3, 101, 112]
 }
 #endif

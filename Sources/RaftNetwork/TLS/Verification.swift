@@ -37,10 +37,9 @@ final class Verification {
         -> NIOSSLVerificationResult
     {
         let certificate = CertificateFields(checked)
-        // If a required policy is missing, BoringSSL reports no certificate, and swift-nio-ssl traps.
-        guard result == .certificateVerified, !certificate.requiresPolicy else {
+        guard result == .certificateVerified, !certificate.isForbidden else {
             refusals.append(Refusal(certificate: certificate, accepted: accepted))
-            return isTrial && !certificate.requiresPolicy ? .certificateVerified : .failed
+            return isTrial && !certificate.isForbidden ? .certificateVerified : .failed
         }
         accepted.append(certificate)
         return .certificateVerified
@@ -69,7 +68,7 @@ final class Verification {
         let lasting = refusals.indices.first { position in
             let certificate = refusals[position].certificate
             let last = refusals.lastIndex { $0.certificate == certificate && !$0.accepted.contains(certificate) }
-            return certificate.isValid(at: now) || certificate.requiresPolicy || position != last
+            return certificate.isValid(at: now) || certificate.isForbidden || position != last
         }
         return lasting.map { cause(of: refusals[$0], in: path(of: leaf)) }
     }

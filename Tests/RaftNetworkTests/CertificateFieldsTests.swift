@@ -1,0 +1,55 @@
+#if TLS
+import NIOSSL
+import TestHelpers
+import Testing
+
+@testable import RaftNetwork
+
+@Suite("Reading certificates that a stranger sends")
+struct CertificateFieldsTests {
+    private let bytes: [UInt8]
+
+    init() throws {
+        let directory = try TemporaryDirectory()
+        let test = TestCertificates(emptyIn: directory.path)
+        try test.issueAuthority("root")
+        try test.issueAuthority(
+            "middle", signer: "root",
+            extensions: """
+                keyUsage = critical, digitalSignature, keyCertSign
+                basicConstraints = CA:true, pathlen:1
+                authorityKeyIdentifier = keyid:always, issuer:always
+                policyConstraints = inhibitPolicyMapping:0
+                """)
+        bytes = try withExtendedLifetime(directory) {
+            try NIOSSLCertificate.fromPEMFile(test.path("middle.pem"))[0].toDERBytes()
+        }
+    }
+
+    private func fields(_ bytes: [UInt8]) -> CertificateFields? {
+        (try? NIOSSLCertificate(bytes: bytes, format: .der)).map { CertificateFields($0) }
+    }
+
+    @Test("No changed byte ends the process, and a certificate that cannot be read is forbidden (N3)")
+    func changedBytes() throws {
+        let intact = try #require(fields(bytes))
+        #expect(intact.isAuthority && intact.limitsPathLength && intact.namesSerialOfIssuer && !intact.isForbidden)
+        #expect(CertificateFields.quoted(intact.subject) == "“middle”")
+        var unreadable = 0
+        for position in bytes.indices {
+            for value in [0, 1, 0x30, 0x80, 0xFF, bytes[position] &+ 1, bytes[position] &- 1] {
+                var changed = bytes
+                changed[position] = value
+                guard let certificate = fields(changed) else { continue }
+                let defect = certificate.defect(forServer: true, isLeaf: false)
+                _ = (certificate.isSelfSigned, certificate.names(issuer: intact), certificate.limitsPathLength)
+                _ = [certificate.subject, certificate.issuer].map(CertificateFields.quoted)
+                guard certificate.key == nil else { continue }
+                unreadable += 1
+                #expect(certificate.isForbidden && defect == "is not encoded in valid DER: issue it again")
+            }
+        }
+        #expect(unreadable > 0)
+    }
+}
+#endif
