@@ -87,7 +87,7 @@ let sources: [Target] = [
     program(
         "raftctl",
         core + [
-            "RaftClient", "RaftKeyValue", "RaftSQLite", "RaftPlatform", "CRaftProcess", arguments,
+            "RaftClient", "RaftKeyValue", "RaftSQLite", "RaftFiles", "RaftPlatform", "CRaftProcess", arguments,
         ],
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),

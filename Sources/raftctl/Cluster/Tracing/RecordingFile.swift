@@ -1,4 +1,6 @@
 import Glibc
+import RaftFiles
+import RaftPlatform
 import RaftTracing
 
 /// Reads and writes files with recordings.
@@ -7,19 +9,16 @@ enum RecordingFile {
     private static let largest = 1 << 29
 
     static func read(_ path: String) throws(Failure) -> FlightRecording {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure("read", path) }
-        defer { close(descriptor) }
         var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 1 << 16)
-        while bytes.count < largest {
-            let count = Glibc.read(descriptor, &chunk, chunk.count)
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw failure("read", path)
+        do throws(SystemError) {
+            let file = try Descriptor<SystemError>(path: path, flags: O_RDONLY)
+            while bytes.count < largest {
+                let chunk = try file.read(at: nil, count: 1 << 16)
+                if chunk.isEmpty { break }
+                bytes += chunk
             }
-            if count == 0 { break }
-            bytes += chunk[..<count]
+        } catch {
+            throw Failure(.failed, "cannot read \(path): \(error)")
         }
         return try decode(bytes, path)
     }
@@ -35,29 +34,16 @@ enum RecordingFile {
     /// Writes a file, or replaces one. Never replaces links, pipes and devices, which other users may have placed
     /// there.
     static func write(_ bytes: [UInt8], to path: String) throws(Failure) {
-        var status = stat()
-        if lstat(path, &status) == 0 {
-            guard status.st_mode & S_IFMT == S_IFREG else {
-                throw Failure(.failed, "\(path) is not a regular file and was not changed: remove it")
-            }
-            unlink(path)
+        guard (try? StorageFile.checkPlain(path)) != nil else {
+            throw Failure(.failed, "\(path) is not a regular file and was not changed: remove it")
         }
-        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw failure("write", path) }
-        defer { close(descriptor) }
+        unlink(path)
         var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw failure("write", path)
-            }
-            rest = rest.dropFirst(count)
+        do throws(SystemError) {
+            try Descriptor<SystemError>(path: path, flags: O_WRONLY | O_CREAT | O_EXCL).append(&rest)
+        } catch {
+            throw Failure(.failed, "cannot write \(path): \(error)")
         }
         try StandardOutput.write("\(path)\n")
-    }
-
-    private static func failure(_ what: String, _ path: String) -> Failure {
-        Failure(.failed, "cannot \(what) \(path): \(String(cString: strerror(errno)))")
     }
 }
