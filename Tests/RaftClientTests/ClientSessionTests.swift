@@ -402,6 +402,7 @@ struct ClientSessionTests {
         #expect(throws: (any Error).self) { _ = try harness.accept() }
         // Closed connections do not use a place either.
         first.pipeline.close(promise: nil)
+        harness.loop.run()
         let next = try harness.greeted()
         try harness.send([ClientRequest(.status)], on: next)
         harness.loop.run()

@@ -9,7 +9,7 @@ package struct ClientLimits: Hashable, Sendable {
     /// reserved for operators.
     package var maximumConnections = 4096
     /// The maximum number of connections, including those without a hello and those that are being refused. Further
-    /// connections are closed without a message. See also `effectiveSockets`.
+    /// connections are closed, and only the log says why. See also `effectiveSockets`.
     package var maximumSockets = Int.max
     /// The maximum number of unanswered requests per connection. When it is reached, the node stops reading from the
     /// connection. A large request counts once for each 4 KiB. A request for status, members or metrics counts as a
