@@ -14,7 +14,7 @@ import Synchronization
 final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Output == Output {
     /// The steps that differ between a state in memory and one on disk.
     let stateKind: any StateKind
-    /// The same object if the state is on disk, for the steps that only such a state has.
+    /// The object `stateKind` if the state is on disk, for the steps that only such a state has; nil otherwise.
     let stored: StoredState?
 
     // The parts of `ApplierContext`, `ApplierCalls` and `ApplierGauges`, which describe them. Each is a field of its

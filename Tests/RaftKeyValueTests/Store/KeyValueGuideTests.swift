@@ -27,7 +27,7 @@ struct KeyValueGuideTests {
     func compiled() throws {
         let source = try Article("Tests/RaftKeyValueTests/Store/KeyValueGuideTests.swift")
         let examples = try Article("Plugins/KeyValue/Documentation.docc/UsingTheStore.md").examples
-        #expect(examples.count == 18)
+        #expect(examples.count == 19)
         for example in examples { #expect(source.holds(example), "not compiled as it stands:\n\(example)") }
     }
 
