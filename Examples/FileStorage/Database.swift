@@ -4,7 +4,7 @@ import Synchronization
 
 /// Stands for a database: `TableStorage` shows how to keep a log there.
 public final class Database: Sendable {
-    /// The row of a group, and the rows of its entries.
+    /// The one row of the log, and the rows of its entries.
     public struct Log: Sendable {
         /// The position before the first entry.
         public var base = LogID.zero
@@ -15,19 +15,19 @@ public final class Database: Sendable {
         public var entries: [LogIndex: [UInt8]] = [:]
     }
 
-    private let logs = Mutex<[GroupID: Log]>([:])
+    private let stored = Mutex(Log())
 
     public init() {}
 
-    /// Returns what the last transaction left of a log.
-    public func log(of group: GroupID) throws -> Log { logs.withLock { $0[group] ?? Log() } }
+    /// Returns what the last transaction left of the log.
+    public func log() throws -> Log { stored.withLock { $0 } }
 
     /// Makes changes that are durable when this returns. If `body` throws, nothing changes.
-    public func transaction(_ body: (inout [GroupID: Log]) throws -> Void) throws {
-        try logs.withLock { logs in
-            var changed = logs
+    public func transaction(_ body: (inout Log) throws -> Void) throws {
+        try stored.withLock { log in
+            var changed = log
             try body(&changed)
-            logs = changed
+            log = changed
         }
     }
 }

@@ -19,7 +19,7 @@ public final class FileStorage: LogStorage {
         }
     }
 
-    public func recover(_ group: GroupID) throws -> RecoveredGroup { try log.recover(group) }
+    public func recover() throws -> RecoveredLog { try log.recover() }
 
     public func commit(_ batches: [StorageBatch]) throws {
         try log.check(batches)  // throws for a batch that does not fit, before anything is written
@@ -28,8 +28,8 @@ public final class FileStorage: LogStorage {
         if batches.contains(where: { $0.purgeThrough != nil }) { removePurged() }
     }
 
-    public func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-        try log.entries(of: group, in: range, maxBytes: maxBytes)
+    public func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try log.entries(in: range, maxBytes: maxBytes)
     }
 
     public func close() { file.close() }

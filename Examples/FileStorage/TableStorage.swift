@@ -10,8 +10,8 @@ public final class TableStorage: LogStorage {
 
     public init(_ database: Database) { self.database = database }
 
-    public func recover(_ group: GroupID) throws -> RecoveredGroup {
-        let log = try database.log(of: group)
+    public func recover() throws -> RecoveredLog {
+        let log = try database.log()
         var recovery = LogRecovery(base: log.base)
         while recovery.next <= log.last {
             if let entry = log.entries[recovery.next] {
@@ -29,8 +29,8 @@ public final class TableStorage: LogStorage {
         try failure.withLock { failure in
             if let failure { throw failure }
             do {
-                try database.transaction { logs in
-                    for batch in batches { try write(batch, to: &logs[batch.group, default: Database.Log()]) }
+                try database.transaction { log in
+                    for batch in batches { try write(batch, to: &log) }
                 }
             } catch let error as StorageError where error.code == .misuse || error.code == .full {
                 throw error  // nothing has changed
@@ -63,8 +63,8 @@ public final class TableStorage: LogStorage {
         log.last = bounds.last
     }
 
-    public func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-        let log = try database.log(of: group)
+    public func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        let log = try database.log()
         var bytes: [UInt8] = []
         var count = 0
         while range.contains(range.lowerBound + count), let entry = log.entries[range.lowerBound + count] {

@@ -49,11 +49,11 @@ final class DirectoryStorage: CompleteStorage {
         try inner.place?.check()
     }
 
-    func recover(_ group: GroupID) throws -> RecoveredGroup {
-        let recovered = try directory.advising(salvaging: isSalvaging) { try inner.recover(group) }
+    func recover() throws -> RecoveredLog {
+        let recovered = try directory.advising(salvaging: isSalvaging) { try inner.recover() }
         if let found = recovered.hardState?.member.id { try owner.checkData(of: found, in: directory) }
         // A commit that is lost now may name another body, and the operator may still find that commit.
-        if !isSalvaging { bodies?.settle(on: recovered.snapshot, of: group) }
+        if !isSalvaging { bodies?.settle(on: recovered.snapshot) }
         return recovered
     }
 
@@ -61,9 +61,7 @@ final class DirectoryStorage: CompleteStorage {
         try bodies?.checkThatBodiesAreFinished(for: batches)
         try inner.commit(batches)
         guard let bodies else { return }
-        let snapshots = batches.filter { $0.snapshot != nil }.map {
-            StorageBatch(group: $0.group, snapshot: $0.snapshot)
-        }
+        let snapshots = batches.compactMap { $0.snapshot }
         guard let latest = snapshots.last else { return }
         // Not later: by then another body of the same index may be the one in use.
         bodies.removeSuperseded(by: [latest], where: ==)
@@ -72,8 +70,8 @@ final class DirectoryStorage: CompleteStorage {
 
     func hasRoom(forEntries bytes: Int) throws -> Bool { try inner.hasRoom(forEntries: bytes) }
 
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-        try inner.entries(of: group, in: range, maxBytes: maxBytes)
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try inner.entries(in: range, maxBytes: maxBytes)
     }
 
     func whenCopied(_ action: @escaping @Sendable () -> Void) { inner.whenCopied(action) }

@@ -10,52 +10,42 @@ final class MemorySnapshots: SnapshotStore {
         var partial: (id: SnapshotID, bytes: [UInt8])?
     }
 
-    private let groups = Mutex<[GroupID: Bodies]>([:])
+    private let bodies = Mutex(Bodies())
 
-    func create(for group: GroupID) throws -> any SnapshotWriter {
-        Writer(store: self, group: group, receiving: nil, bytes: [])
-    }
+    func create() throws -> any SnapshotWriter { Writer(store: self, receiving: nil, bytes: []) }
 
-    func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter {
-        let bytes: [UInt8] = groups.withLock { groups in
-            guard let partial = groups[group]?.partial else { return [] }
-            if partial.id == snapshot.id { return partial.bytes }
-            groups[group]?.partial = nil
+    func resume(_ snapshot: Snapshot) throws -> any SnapshotWriter {
+        let bytes: [UInt8] = bodies.withLock { bodies in
+            if let partial = bodies.partial, partial.id == snapshot.id { return partial.bytes }
+            bodies.partial = nil
             return []
         }
-        return Writer(store: self, group: group, receiving: snapshot.id, bytes: bytes)
+        return Writer(store: self, receiving: snapshot.id, bytes: bytes)
     }
 
-    func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader {
-        guard let bytes = groups.withLock({ $0[group]?.finished[snapshot] }) else {
+    func open(_ snapshot: SnapshotID) throws -> any SnapshotReader {
+        guard let bytes = bodies.withLock({ $0.finished[snapshot] }) else {
             throw StorageError(.missing, "there is no snapshot \(snapshot)")
         }
         return Reader(bytes)
     }
 
-    func isFinished(_ snapshot: SnapshotID, of group: GroupID) -> Bool {
-        groups.withLock { $0[group]?.finished[snapshot] != nil }
-    }
+    func isFinished(_ snapshot: SnapshotID) -> Bool { bodies.withLock { $0.finished[snapshot] != nil } }
 
-    /// Removes the bodies that the group's snapshot supersedes. A later one may be finished and not yet named.
-    func removeSuperseded(by snapshot: SnapshotID, of group: GroupID) {
-        groups.withLock { groups in
-            guard let finished = groups[group]?.finished else { return }
-            groups[group]?.finished = finished.filter { id, _ in
-                id == snapshot || id.last.index > snapshot.last.index
-            }
+    /// Removes the bodies that `snapshot` supersedes. A later one may be finished and not yet named.
+    func removeSuperseded(by snapshot: SnapshotID) {
+        bodies.withLock { bodies in
+            bodies.finished = bodies.finished.filter { id, _ in id == snapshot || id.last.index > snapshot.last.index }
         }
     }
 
     private final class Writer: SnapshotWriter {
         private let store: MemorySnapshots
-        private let group: GroupID
         private let receiving: SnapshotID?
         private let bytes: Mutex<[UInt8]>
 
-        init(store: MemorySnapshots, group: GroupID, receiving: SnapshotID?, bytes: [UInt8]) {
+        init(store: MemorySnapshots, receiving: SnapshotID?, bytes: [UInt8]) {
             self.store = store
-            self.group = group
             self.receiving = receiving
             self.bytes = Mutex(bytes)
         }
@@ -69,22 +59,22 @@ final class MemorySnapshots: SnapshotStore {
                 defer { bytes = [] }
                 return bytes
             }
-            store.groups.withLock { groups in
-                groups[group, default: Bodies()].finished[snapshot.id] = all
-                if receiving != nil { groups[group]?.partial = nil }
+            store.bodies.withLock { bodies in
+                bodies.finished[snapshot.id] = all
+                if receiving != nil { bodies.partial = nil }
             }
         }
 
         func discard() {
             bytes.withLock { $0 = [] }
-            if receiving != nil { store.groups.withLock { $0[group]?.partial = nil } }
+            if receiving != nil { store.bodies.withLock { $0.partial = nil } }
         }
 
         deinit {
             guard let receiving else { return }
             let left = bytes.withLock { $0 }
             guard !left.isEmpty else { return }
-            store.groups.withLock { $0[group, default: Bodies()].partial = (receiving, left) }
+            store.bodies.withLock { $0.partial = (receiving, left) }
         }
     }
 

@@ -9,7 +9,7 @@ import Synchronization
 ///
 /// A storage of your own can use this class for reads, and also write to disk: see *Writing a storage* in `RaftFiles`.
 public final class MemoryStorage: LogStorage {
-    private struct Group {
+    private struct Log {
         var hardState: HardState?
         var base = LogID.zero
         var snapshot: Snapshot?
@@ -31,22 +31,7 @@ public final class MemoryStorage: LogStorage {
         }
     }
 
-    /// The groups by id. An array, because there are few and usually one: a search is faster than hashing.
-    private struct Groups {
-        private var list: [(id: GroupID, group: Group)] = []
-
-        subscript(id: GroupID) -> Group? { list.first { $0.id == id }?.group }
-        var all: [(id: GroupID, group: Group)] { list }
-
-        /// Changes a group in place. Creates it if it is new.
-        mutating func change<Result>(_ id: GroupID, _ body: (inout Group) -> Result) -> Result {
-            let known = list.firstIndex { $0.id == id }
-            if known == nil { list.append((id, Group())) }
-            return body(&list[known ?? list.count - 1].group)
-        }
-    }
-
-    private let groups = Mutex(Groups())
+    private let log = Mutex(Log())
     /// The bodies of snapshots, or nil if they are kept elsewhere.
     private let bodies: MemorySnapshots?
 
@@ -66,8 +51,8 @@ public final class MemoryStorage: LogStorage {
 
     public let commitsInstantly: Bool
 
-    public func recover(_ group: GroupID) throws -> RecoveredGroup {
-        let stored = groups.withLock { $0[group] } ?? Group()
+    public func recover() throws -> RecoveredLog {
+        let stored = log.withLock { $0 }
         var recovery = LogRecovery(base: stored.base)
         for batch in stored.batches {
             for position in 0..<batch.count where batch.firstIndex + position > stored.base.index {
@@ -78,67 +63,63 @@ public final class MemoryStorage: LogStorage {
     }
 
     public func commit(_ batches: [StorageBatch]) throws {
-        try groups.withLock { groups in
-            if batches.count == 1, groups.change(batches[0].group, { $0.append(batches[0]) }) { return }
-            try check(batches, groups)
+        try log.withLock { log in
+            if batches.count == 1, log.append(batches[0]) { return }
+            try check(batches, against: log.bounds)
             for batch in batches {
-                groups.change(batch.group) { Self.apply(batch, to: &$0) }
-                if let snapshot = batch.snapshot { bodies?.removeSuperseded(by: snapshot.id, of: batch.group) }
+                Self.apply(batch, to: &log)
+                if let snapshot = batch.snapshot { bodies?.removeSuperseded(by: snapshot.id) }
             }
         }
     }
 
     /// Checks that `commit` would accept `batches`. Use it in a storage that writes them to disk first.
     /// - Throws: `StorageError` code `misuse` if a batch does not fit.
-    public func check(_ batches: [StorageBatch]) throws { try groups.withLock { try check(batches, $0) } }
+    public func check(_ batches: [StorageBatch]) throws { try check(batches, against: log.withLock { $0.bounds }) }
 
     /// Checks all batches before any is applied, so that a refused commit changes nothing.
-    private func check(_ batches: [StorageBatch], _ groups: Groups) throws {
-        var known: [GroupID: LogBounds] = [:]
+    private func check(_ batches: [StorageBatch], against bounds: LogBounds) throws {
+        var bounds = bounds
         for batch in batches {
-            var bounds = known[batch.group] ?? groups[batch.group]?.bounds ?? LogBounds()
             try bounds.apply(batch)
-            if let snapshot = batch.snapshot, let bodies, !bodies.isFinished(snapshot.id, of: batch.group) {
+            if let snapshot = batch.snapshot, let bodies, !bodies.isFinished(snapshot.id) {
                 throw StorageError(.misuse, "the body of snapshot \(snapshot.id) was not finished")
             }
-            if batches.count > 1 { known[batch.group] = bounds }
         }
     }
 
     /// Batches that bring an empty storage to the present state. Use them to rewrite a storage's file.
     public var content: [StorageBatch] {
-        groups.withLock { $0.all }.flatMap { id, group in
-            let start = StorageBatch(
-                group: id, snapshot: group.snapshot, purgeThrough: group.base, hardState: group.hardState)
-            let entries = group.batches.map { $0.slice(from: group.base.index.next) }
-            return [start] + entries.filter { !$0.isEmpty }.map { StorageBatch(group: id, entries: $0) }
-        }
+        let stored = log.withLock { $0 }
+        let start = StorageBatch(snapshot: stored.snapshot, purgeThrough: stored.base, hardState: stored.hardState)
+        let entries = stored.batches.map { $0.slice(from: stored.base.index.next) }
+        return [start] + entries.filter { !$0.isEmpty }.map { StorageBatch(entries: $0) }
     }
 
-    private static func apply(_ batch: StorageBatch, to group: inout Group) {
+    private static func apply(_ batch: StorageBatch, to log: inout Log) {
         if let index = batch.truncateAfter {
-            while let last = group.batches.last, last.lastIndex > index {
-                group.batches.removeLast()
+            while let last = log.batches.last, last.lastIndex > index {
+                log.batches.removeLast()
                 let rest = last.prefix(through: index)
-                if !rest.isEmpty { group.batches.append(rest) }
+                if !rest.isEmpty { log.batches.append(rest) }
             }
         }
-        if !batch.repairs.isEmpty { group.batches = group.batches.replacing(batch.repairs) }
-        if !batch.entries.isEmpty { group.batches.append(batch.entries) }
-        if let snapshot = batch.snapshot { group.snapshot = snapshot }
-        if let base = batch.purgeThrough, base.index > group.base.index {
-            group.base = base
-            let kept = group.batches.drop { $0.lastIndex <= base.index }
-            group.batches = Array(kept)
+        if !batch.repairs.isEmpty { log.batches = log.batches.replacing(batch.repairs) }
+        if !batch.entries.isEmpty { log.batches.append(batch.entries) }
+        if let snapshot = batch.snapshot { log.snapshot = snapshot }
+        if let base = batch.purgeThrough, base.index > log.base.index {
+            log.base = base
+            let kept = log.batches.drop { $0.lastIndex <= base.index }
+            log.batches = Array(kept)
         }
-        if let hardState = batch.hardState { group.hardState = hardState }
+        if let hardState = batch.hardState { log.hardState = hardState }
     }
 
-    public func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-        try groups.withLock { groups in
-            guard let stored = groups[group], range.lowerBound > stored.base.index,
-                range.lowerBound <= stored.lastIndex, !range.isEmpty
-            else { throw StorageError(.missing, "there is no entry \(range.lowerBound)") }
+    public func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try log.withLock { stored in
+            guard range.lowerBound > stored.base.index, range.lowerBound <= stored.lastIndex, !range.isEmpty else {
+                throw StorageError(.missing, "there is no entry \(range.lowerBound)")
+            }
             // Finds the last batch that begins at or before the index.
             var low = 0
             var high = stored.batches.count - 1

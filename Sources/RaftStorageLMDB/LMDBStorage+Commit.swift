@@ -42,7 +42,7 @@ extension LMDBStorage {
     /// Removes purged entries in steps. A failure is ignored, because later commits try again.
     func clean(through environment: LMDBEnvironment) throws {
         var step = 16 * options.purgeStep
-        while step > 0, try usable().1.values.contains(where: \.awaitsCleaning) {
+        while step > 0, try usable().log.awaitsCleaning {
             do {
                 try transact(through: environment) { writer in try writer.clean(atMost: step) }
             } catch let error as StorageError where error.code == .full {
@@ -55,16 +55,15 @@ extension LMDBStorage {
     /// Runs `body` in one transaction. Enlarges the map and tries again if it is full.
     /// - Parameter limit: The offset in the file from which on no new pages may be taken.
     private func transact(
-        through environment: LMDBEnvironment, within limit: Int? = nil, _ body: (inout GroupWriter) throws -> Void
+        through environment: LMDBEnvironment, within limit: Int? = nil, _ body: (inout EnvironmentWriter) throws -> Void
     ) throws {
-        let (_, groups) = try usable()
+        let (_, log) = try usable()
         while true {
             do {
                 let after = try environment.write(within: limit, veto: { options.faults?(.commit) }) { transaction in
-                    var writer = try GroupWriter(
-                        transaction, groups: groups, maximumGroups: options.maximumGroups, path: directory.path)
+                    var writer = try EnvironmentWriter(transaction, state: log, path: directory.path)
                     try body(&writer)
-                    return writer.groups
+                    return writer.state
                 }
                 return take(after)
             } catch let error as LMDBError where error.result == .mapFull {

@@ -56,7 +56,7 @@ extension LMDBStorage {
         do {
             let opening = DirectoryOpening(directory: directory, options: options, tracer: tracer, progressed: {})
             let next = try opening.compact(old)
-            let groups = try directory.translating { try opening.groups(in: next) }
+            let log = try directory.translating { try opening.state(in: next) }
             var allocated = DiskReserve(
                 descriptor: next.descriptor, fileSize: next.usedBytes, usedBytes: next.usedBytes)
             // On a disk that is nearly full, a quarter of the reserve is enough until the old file is gone.
@@ -65,7 +65,7 @@ extension LMDBStorage {
                 growingBy: { options.space(around: next).available })
             guard refusal == 0 else { throw StorageError(system: refusal, "allocate space in", directory.fresh) }
             try directory.checkThatInPlace(directory.environment, openAs: old.descriptor)
-            try replaceEnvironment(with: next, groups) {
+            try replaceEnvironment(with: next, log) {
                 try directory.rename(directory.fresh, to: directory.environment)
                 isRenamed = true
                 try directory.synchronize()

@@ -2,16 +2,16 @@ import RaftCore
 import RaftMembership
 
 extension LMDBStorage {
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         guard !range.isEmpty else { throw StorageError(.misuse, "the range of entries is empty") }
-        let (environment, groups) = try usable()
+        let (environment, log) = try usable()
         let first = range.lowerBound
         var count = 0
         let bytes = try directory.translating {
             try environment.read { transaction -> [UInt8] in
-                let record = try GroupReader(transaction, path: environment.path).record(of: group)
-                guard first > record.base.index, first <= record.last.index, let table = groups[group]?.table else {
-                    throw Self.missing(first, in: record, of: group)
+                let record = try EnvironmentReader(transaction, path: environment.path).record()
+                guard first > record.base.index, first <= record.last.index, let table = log.table else {
+                    throw Self.missing(first, in: record)
                 }
                 let end = min(range.upperBound, record.last.index.next)
                 let cursor = try Cursor(transaction, table)
@@ -26,7 +26,7 @@ extension LMDBStorage {
                     item = try cursor.next()
                 }
                 guard !pieces.isEmpty else {
-                    throw StorageError(.damaged, "\(environment.path), group \(group): log entry \(first) is missing")
+                    throw StorageError(.damaged, "\(environment.path): log entry \(first) is missing")
                 }
                 count = pieces.count
                 return [UInt8](unsafeUninitializedCapacity: size) { buffer, initialized in
@@ -42,13 +42,11 @@ extension LMDBStorage {
             return try EntryBatch(verifying: bytes, firstIndex: first, count: count)
         } catch {
             let last = first + (count - 1)
-            throw StorageError(
-                error.code, "\(environment.path), group \(group), log entries \(first) to \(last): \(error)")
+            throw StorageError(error.code, "\(environment.path), log entries \(first) to \(last): \(error)")
         }
     }
 
-    static func missing(_ index: LogIndex, in record: GroupRecord, of group: GroupID) -> StorageError {
-        StorageError(
-            .missing, "group \(group) has no log entry \(index): its log is from \(record.base) to \(record.last)")
+    static func missing(_ index: LogIndex, in record: BoundsRecord) -> StorageError {
+        StorageError(.missing, "there is no log entry \(index): the log is from \(record.base) to \(record.last)")
     }
 }

@@ -140,9 +140,9 @@ extension LMDBStorage {
         } catch let error as StorageError where error.code == .full {}
     }
 
-    /// The size of the bodies of the newest snapshots, in bytes.
+    /// The size of the body of the newest snapshot, in bytes.
     private var sizeOfState: Int {
-        ((try? usable())?.1 ?? [:]).values.reduce(0) { $0 + Int(min($1.snapshot?.size ?? 0, 1 << 50)) }
+        Int(min((try? usable())?.log.snapshot?.size ?? 0, 1 << 50))
     }
 
     /// Returns the free disk space that the next snapshots need, in bytes. A body that is being written already has a

@@ -7,7 +7,7 @@ import RaftPlatform
 import RaftTracing
 import Synchronization
 
-/// Stores the logs and hard states of a node's groups in one LMDB environment.
+/// Stores the log and the hard state of a node in an LMDB environment.
 ///
 /// Every commit is one LMDB transaction with LMDB's full durability: the pages are written and synced, then the meta
 /// page is written and synced (rules D1, L7). `Schema` describes the records.
@@ -26,7 +26,7 @@ final class LMDBStorage: CompleteStorage {
         /// The open environment, or nil once closed or failed. A reader keeps a reference, so that it is not closed
         /// meanwhile.
         var environment: LMDBEnvironment?
-        var groups: [GroupID: GroupState]
+        var log: LogState
         /// The error that every call throws after a failure.
         var failure: StorageError?
         /// Whether a compaction is putting another file in place of the environment's.
@@ -67,7 +67,7 @@ final class LMDBStorage: CompleteStorage {
         wasRepaired = try directory.exists(directory.dirtyFlag)
         isSalvaging = context.isSalvaging
         let environment = try opening.open(salvaging: context.isSalvaging)
-        let groups = try directory.translating { try opening.groups(in: environment) }
+        let log = try directory.translating { try opening.state(in: environment) }
         let size = try StorageFile(opening: directory.environment, O_RDONLY).size()
         let space = options.space(around: environment)
         reserve = min(options.reserve, options.maximumMapSize / 4, space.total / 16)
@@ -76,31 +76,31 @@ final class LMDBStorage: CompleteStorage {
             DiskReserve(
                 descriptor: environment.descriptor, fileSize: Int(size), usedBytes: environment.usedBytes))
         writeAheadLogNote = try directory.translating {
-            try environment.read { try GroupReader($0, path: environment.path).writeAheadLogNote() }
+            try environment.read { try EnvironmentReader($0, path: environment.path).writeAheadLogNote() }
         }
-        state = Mutex(State(environment: environment, groups: groups))
+        state = Mutex(State(environment: environment, log: log))
         tracer.info(
             .storageOpened, "opened \(directory.path), \(environment.usedBytes) bytes in use",
-            fields: [.path(directory.path), .count(groups.count)])
+            fields: [.path(directory.path)])
         try clean(through: environment)
     }
 
-    func recover(_ group: GroupID) throws -> RecoveredGroup { try recover(group, with: nil) }
+    func recover() throws -> RecoveredLog { try recover(with: nil) }
 
     /// - Parameter waiting: The changes that are not in the environment yet.
-    func recover(_ group: GroupID, with waiting: WaitingGroup?) throws -> RecoveredGroup {
+    func recover(with waiting: WaitingChanges?) throws -> RecoveredLog {
         let (environment, _) = try usable()
         var recovered = try directory.translating {
             try environment.read { transaction in
-                try GroupReader(transaction, path: environment.path)
-                    .recover(group, with: waiting, progressed: progressed)
+                try EnvironmentReader(transaction, path: environment.path)
+                    .recover(with: waiting, progressed: progressed)
             }
         }
         // Tells the reader of the message where the damage is.
         recovered.fault = recovered.fault.map { "\(environment.path): \($0)" }
         tracer.info(
-            .storageRecovered, "log of group \(group) reaches from \(recovered.terms.base) to \(recovered.terms.last)",
-            fields: [.group(group.rawValue), .index(recovered.terms.last.index.rawValue), .path(directory.path)])
+            .storageRecovered, "the log reaches from \(recovered.terms.base) to \(recovered.terms.last)",
+            fields: [.index(recovered.terms.last.index.rawValue), .path(directory.path)])
         return recovered
     }
 
@@ -121,9 +121,7 @@ final class LMDBStorage: CompleteStorage {
 
     /// Goes on with another environment of the same content. Readers finish with the old one.
     /// - Parameter install: Puts the file of `next` in place of the present one.
-    func replaceEnvironment(
-        with next: LMDBEnvironment, _ groups: [GroupID: GroupState], install: () throws -> Void
-    ) throws {
+    func replaceEnvironment(with next: LMDBEnvironment, _ log: LogState, install: () throws -> Void) throws {
         state.withLock { $0.isReplacing = true }
         defer { state.withLock { $0.isReplacing = false } }
         try install()
@@ -131,7 +129,7 @@ final class LMDBStorage: CompleteStorage {
             // It was closed, or has failed, in the meantime.
             guard state.environment != nil else { return }
             state.environment = next
-            state.groups = groups
+            state.log = log
         }
     }
 
@@ -144,22 +142,22 @@ final class LMDBStorage: CompleteStorage {
         _ = consume environment
     }
 
-    /// Returns the environment and the state of the groups after the last commit.
-    func usable() throws(StorageError) -> (LMDBEnvironment, [GroupID: GroupState]) {
+    /// Returns the environment and the state of the log after the last commit.
+    func usable() throws(StorageError) -> (environment: LMDBEnvironment, log: LogState) {
         try state.withLock { state throws(StorageError) in
             if let failure = state.failure { throw failure }
             guard let environment = state.environment else {
                 throw StorageError(.misuse, "the storage in \(directory.path) was closed")
             }
-            return (environment, state.groups)
+            return (environment, state.log)
         }
     }
 
     /// Whether the storage is open and has not failed.
     var isUsable: Bool { (try? usable()) != nil }
 
-    /// Stores the state of the groups after a commit.
-    func take(_ groups: [GroupID: GroupState]) { state.withLock { $0.groups = groups } }
+    /// Stores the state of the log after a commit.
+    func take(_ log: LogState) { state.withLock { $0.log = log } }
 
     /// Stops using the environment (rule D2).
     /// - Returns: The error that every call throws from now on.

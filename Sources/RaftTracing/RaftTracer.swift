@@ -5,7 +5,7 @@ public import Tracing
 ///
 /// ```swift
 /// let tracer = RaftTracer(sink: StandardErrorSink(), level: .info, fields: [.cluster("demo"), .node(1)])
-/// tracer.with(.group(0)).notice(.nodeStarted, "node 1 of cluster demo has started")
+/// tracer.with(.node(1)).notice(.nodeStarted, "node 1 of cluster demo has started")
 /// ```
 ///
 /// Events below the level are skipped. Such a call costs one atomic load, and its message and fields are not created. A

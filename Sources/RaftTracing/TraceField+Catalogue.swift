@@ -13,7 +13,6 @@ extension TraceField {
     package static let catalogue: [Description] = [
         Description(key: "cluster", type: "text", meaning: "The name of the cluster. All events have it."),
         Description(key: "node", type: "number", meaning: "The node that recorded the event. All events have it."),
-        Description(key: "group", type: "number", meaning: "The Raft group, on a node that runs several groups."),
         Description(key: "identity", type: "text", meaning: "The identity of the cluster: 32 hexadecimal digits."),
         Description(
             key: "term", type: "number", meaning: "The term in which the event happened, or the term of the message."),

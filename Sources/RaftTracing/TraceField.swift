@@ -32,63 +32,59 @@ public struct TraceField: Sendable {
     @inlinable package static func identity(_ id: String) -> TraceField {
         TraceField("raft.identity", .string(id), position: 3)
     }
-    /// The Raft group, on a node that runs several groups.
-    @inlinable package static func group(_ id: UInt32) -> TraceField {
-        TraceField("raft.group", .uint(UInt64(id)), position: 4)
-    }
     /// The term in which the event happened.
     @inlinable public static func term(_ term: UInt64) -> TraceField {
-        TraceField("raft.term", .uint(term), position: 5)
+        TraceField("raft.term", .uint(term), position: 4)
     }
     /// The role of the node that recorded the event, such as `leader` or `follower`.
     @inlinable package static func role(_ role: String) -> TraceField {
-        TraceField("raft.role", .string(role), position: 6)
+        TraceField("raft.role", .string(role), position: 5)
     }
     /// A log index.
     @inlinable public static func index(_ index: UInt64) -> TraceField {
-        TraceField("raft.index", .uint(index), position: 7)
+        TraceField("raft.index", .uint(index), position: 6)
     }
     /// The id of the other node that is involved.
-    @inlinable public static func peer(_ id: UInt64) -> TraceField { TraceField("raft.peer", .uint(id), position: 8) }
+    @inlinable public static func peer(_ id: UInt64) -> TraceField { TraceField("raft.peer", .uint(id), position: 7) }
     /// An address, such as `unix:/run/raftd/1.sock`.
     @inlinable public static func address(_ address: String) -> TraceField {
-        TraceField("raft.address", .string(address), position: 9)
+        TraceField("raft.address", .string(address), position: 8)
     }
     /// The reason for the event, as a short phrase.
     @inlinable public static func reason(_ reason: String) -> TraceField {
-        TraceField("raft.reason", .string(reason), position: 10)
+        TraceField("raft.reason", .string(reason), position: 9)
     }
     /// A number of things, such as entries or proposals.
     @inlinable public static func count(_ count: Int) -> TraceField {
-        TraceField("raft.count", .int(Int64(count)), position: 11)
+        TraceField("raft.count", .int(Int64(count)), position: 10)
     }
     /// The name of a message between nodes, or of a client's request.
     @inlinable package static func message(_ name: String) -> TraceField {
-        TraceField("raft.message", .string(name), position: 12)
+        TraceField("raft.message", .string(name), position: 11)
     }
     /// A new state, such as `probe`, `replicate` or `snapshot`.
     @inlinable package static func state(_ state: String) -> TraceField {
-        TraceField("raft.state", .string(state), position: 13)
+        TraceField("raft.state", .string(state), position: 12)
     }
     /// The outcome of a client's request: `done`, `rejected` or `unknown`.
     @inlinable package static func outcome(_ outcome: String) -> TraceField {
-        TraceField("raft.outcome", .string(outcome), position: 14)
+        TraceField("raft.outcome", .string(outcome), position: 13)
     }
     /// The name of a module that has its own trace level.
     @inlinable package static func module(_ name: String) -> TraceField {
-        TraceField("raft.module", .string(name), position: 15)
+        TraceField("raft.module", .string(name), position: 14)
     }
     /// A trace level.
     @inlinable package static func level(_ level: TraceLevel) -> TraceField {
-        TraceField("raft.level", .string(level.name), position: 16)
+        TraceField("raft.level", .string(level.name), position: 15)
     }
     /// A size in bytes.
     @inlinable public static func bytes(_ count: UInt64) -> TraceField {
-        TraceField("raft.bytes", .uint(count), position: 17)
+        TraceField("raft.bytes", .uint(count), position: 16)
     }
     /// The path of a file or directory.
     @inlinable public static func path(_ path: String) -> TraceField {
-        TraceField("raft.path", .string(path), position: 18)
+        TraceField("raft.path", .string(path), position: 17)
     }
 }
 

@@ -37,7 +37,7 @@ struct OwnStorageTests {
         let storage = try StorageProvider.file(at: "\(place.path)/\(id)")
             .open(StorageContext(node: id, clusterName: "test"))
         defer { storage.close() }
-        _ = try storage.recover(.first)
+        _ = try storage.recover()
         let members = [UInt64](1...3).map { number in
             Membership.Record(member: Member(id: NodeID(number), incarnation: 1), addresses: ["unix:@\(number)"])
         }
@@ -50,7 +50,7 @@ struct OwnStorageTests {
         for _ in 0..<commands { builder.append(.command, term: 1, payload: command) }
         let hard = HardState(
             cluster: Self.cluster, member: Member(id: id, incarnation: 1), startCounter: 1, term: 1, commitHint: 1)
-        try storage.commit([StorageBatch(group: .first, entries: builder.finish(), hardState: hard)])
+        try storage.commit([StorageBatch(entries: builder.finish(), hardState: hard)])
     }
 
     @Test("Its data can be inspected, and makes a new cluster after the loss of a majority (Q1)")
@@ -60,8 +60,8 @@ struct OwnStorageTests {
         let configuration = try configuration()
         let module = try registry.storage("file")
         let before = try module.inspection(of: configuration)
-        #expect(before.isIntact && before.node == 1 && before.groups.first?.entries == 4, "\(before.text)")
-        #expect(before.groups.first?.membership.map(\.role) == ["voter", "voter", "voter"])
+        #expect(before.isIntact && before.node == 1 && before.log?.entries == 4, "\(before.text)")
+        #expect(before.log?.membership.map(\.role) == ["voter", "voter", "voter"])
 
         let recovery = try QuorumRecovery(
             configuration: configuration, registry: registry,
@@ -72,9 +72,9 @@ struct OwnStorageTests {
         recovery.close()
 
         let after = try module.inspection(of: configuration)
-        #expect(after.isIntact && after.groups.first?.snapshot?.isIntact == true, "\(after.text)")
-        #expect(after.groups.first?.membership.map(\.id) == [1])
-        #expect(after.groups.first?.hardState?.cluster == recovery.report.newCluster)
+        #expect(after.isIntact && after.log?.snapshot?.isIntact == true, "\(after.text)")
+        #expect(after.log?.membership.map(\.id) == [1])
+        #expect(after.log?.hardState?.cluster == recovery.report.newCluster)
     }
 
     @Test("An inspection does not create a missing directory")

@@ -37,9 +37,9 @@ extension RealProcesses {
             let ran = try await Ran.program(
                 "raftd", ["inspect", cluster.path("\(id)"), "--output", "json"])
             let object = try #require(JSONSerialization.jsonObject(with: Data(ran.output.utf8)) as? [String: Any])
-            let group = try #require((object["groups"] as? [[String: Any]])?.first)
-            let last = try #require((group["last"] as? [String: Any])?["index"] as? NSNumber)
-            let identity = try #require((group["hardState"] as? [String: Any])?["cluster"] as? String)
+            let log = try #require(object["log"] as? [String: Any])
+            let last = try #require((log["last"] as? [String: Any])?["index"] as? NSNumber)
+            let identity = try #require((log["hardState"] as? [String: Any])?["cluster"] as? String)
             return (identity, last.uint64Value)
         }
 

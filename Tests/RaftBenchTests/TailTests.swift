@@ -7,7 +7,7 @@ import Testing
 
 @Suite("raft-bench measures tails and the cost of a write")
 struct TailTests {
-    private func finished(_ index: UInt64) -> SnapshotFile.Kind {
+    private func finished(_ index: UInt64) -> SnapshotFile {
         .finished(SnapshotID(last: LogID(term: Term(1), index: LogIndex(index)), size: index * 10, checksum: 0))
     }
 

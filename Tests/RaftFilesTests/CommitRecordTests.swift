@@ -35,7 +35,7 @@ struct CommitRecordTests {
     func unreadable() throws {
         let bytes = [
             StorageBatch(
-                group: .first, truncateAfter: 2, entries: StorageSamples.commands(3, 2),
+                truncateAfter: 2, entries: StorageSamples.commands(3, 2),
                 hardState: StorageSamples.hardState(4))
         ].encoded()
         for count in 2..<bytes.count {
@@ -55,15 +55,13 @@ struct CommitRecordTests {
         let storage = try history(seed: seed).storage
         let copy = MemoryStorage(keepsSnapshots: false)
         for batch in storage.content { try copy.commit([batch]) }
-        for group in StorageSamples.groups {
-            let found = try copy.recover(group)
-            #expect(try found == storage.recover(group), "seed \(seed)")
-            var next = found.terms.base.index.next
-            while next <= found.terms.last.index {
-                let entries = try copy.entries(of: group, in: next..<next.next, maxBytes: .max)
-                #expect(try entries == storage.entries(of: group, in: next..<next.next, maxBytes: .max))
-                next = next.next
-            }
+        let found = try copy.recover()
+        #expect(try found == storage.recover(), "seed \(seed)")
+        var next = found.terms.base.index.next
+        while next <= found.terms.last.index {
+            let entries = try copy.entries(in: next..<next.next, maxBytes: .max)
+            #expect(try entries == storage.entries(in: next..<next.next, maxBytes: .max))
+            next = next.next
         }
     }
 }

@@ -102,16 +102,16 @@ struct DataDirectoryTests {
     @Test("Without the file that names the owner, another node is still refused, and the owner can start")
     func missingOwner() throws {
         let storage = try place.open()
-        try storage.commit([StorageBatch(group: .first, hardState: StorageSamples.hardState(1))])
+        try storage.commit([StorageBatch(hardState: StorageSamples.hardState(1))])
         storage.close()
         unlink(place.data + "/OWNER")
         let other = try place.open(StorageContext(node: 2, clusterName: "test"))
-        let error = storageError { _ = try other.recover(.first) }
+        let error = storageError { _ = try other.recover() }
         other.close()
         #expect(error?.code == .foreign)
         #expect(error?.message.contains("the data belongs to node 1, not to node 2") == true)
         let own = try place.open()
-        #expect(try own.recover(.first).hardState == StorageSamples.hardState(1))
+        #expect(try own.recover().hardState == StorageSamples.hardState(1))
         own.close()
     }
 

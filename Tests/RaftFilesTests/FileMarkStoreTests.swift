@@ -190,36 +190,32 @@ struct FileMarkStoreTests {
             MarkedStorage(try place.open(), mark: FileMarkStore(beside: place.data), node: 1)
         }
         let first = try open()
-        _ = try first.recover(.first)
-        try first.commit([
-            StorageBatch(group: .first, entries: StorageSamples.commands(1, 3, term: 3), hardState: hard(1))
-        ])
+        _ = try first.recover()
+        try first.commit([StorageBatch(entries: StorageSamples.commands(1, 3, term: 3), hardState: hard(1))])
         first.close()
         let copy = try TestDirectory.bytes(of: place.log)
 
         let second = try open()
-        _ = try second.recover(.first)
-        try second.commit([
-            StorageBatch(group: .first, entries: StorageSamples.commands(4, 1, term: 3), hardState: hard(1))
-        ])
+        _ = try second.recover()
+        try second.commit([StorageBatch(entries: StorageSamples.commands(4, 1, term: 3), hardState: hard(1))])
         second.close()
         let latest = try TestDirectory.bytes(of: place.log)
 
         try TestDirectory.write(copy, to: place.log)
         let rolledBack = try open()
-        let error = try rolledBack.recover(.first).amnesia?.error
+        let error = try rolledBack.recover().amnesia?.error
         #expect(error?.code == .amnesiac && error?.message.contains("entry 4@3 was durable") == true)
         rolledBack.close()
 
         unlink(place.log)
         let emptied = try open()
-        let other = try emptied.recover(.first).amnesia?.error
+        let other = try emptied.recover().amnesia?.error
         #expect(other?.code == .amnesiac && other?.message.contains("the data directory is empty") == true)
         emptied.close()
 
         try TestDirectory.write(latest, to: place.log)
         let restored = try open()
-        #expect(try restored.recover(.first).terms.last == LogID(term: 3, index: 4))
+        #expect(try restored.recover().terms.last == LogID(term: 3, index: 4))
         restored.close()
     }
 }

@@ -21,9 +21,9 @@ struct SnapshotFilesTests {
         let id = SnapshotID(last: LogID(term: 3, index: 255), size: 4096, checksum: 0xBEEF)
         let body = "snapshot-00000001-00000000000000ff-0000000000000003-0000000000001000-0000beef"
         let table: [(SnapshotFile, String)] = [
-            (SnapshotFile(.finished(id), of: .first), body),
-            (SnapshotFile(.part(id), of: .first), body + ".part"),
-            (SnapshotFile(.building, of: GroupID(rawValue: 900)), "snapshot-00000384.building"),
+            (SnapshotFile.finished(id), body),
+            (SnapshotFile.part(id), body + ".part"),
+            (.building, "snapshot-00000001.building"),
         ]
         for (file, name) in table {
             #expect(file.name == name)
@@ -50,28 +50,28 @@ struct SnapshotFilesTests {
     func leftovers() throws {
         let named = try StorageSamples.snapshot(at: 10)
         let storage = try place.open()
-        try storage.commit([StorageBatch(group: .first, entries: StorageSamples.commands(1, 20, term: 2))])
+        try storage.commit([StorageBatch(entries: StorageSamples.commands(1, 20, term: 2))])
         try write(named, to: storage)
-        try storage.commit([StorageBatch(group: .first, snapshot: named)])
+        try storage.commit([StorageBatch(snapshot: named)])
         let later = try StorageSamples.snapshot(at: 15)
         let other = try StorageSamples.snapshot(at: 7)
         try write(later, to: storage)
-        _ = try storage.bodies.create(for: .first)
-        _ = try storage.bodies.resume(other, for: .first)
+        _ = try storage.bodies.create()
+        _ = try storage.bodies.resume(other)
         storage.close()
         for name in Self.otherNames { try TestDirectory.write([], to: place.data + "/" + name) }
 
         let next = try place.open()
-        #expect(try next.recover(.first).snapshot == named)
-        #expect(place.exists(SnapshotFile(.finished(named.id), of: .first).name))
-        #expect(place.exists(SnapshotFile(.part(other.id), of: .first).name))
-        #expect(!place.exists(SnapshotFile(.finished(later.id), of: .first).name))
-        #expect(!place.exists(SnapshotFile(.building, of: .first).name))
+        #expect(try next.recover().snapshot == named)
+        #expect(place.exists(SnapshotFile.finished(named.id).name))
+        #expect(place.exists(SnapshotFile.part(other.id).name))
+        #expect(!place.exists(SnapshotFile.finished(later.id).name))
+        #expect(!place.exists(SnapshotFile.building.name))
         for name in Self.otherNames { #expect(place.exists(name), "\(name)") }
         // A snapshot that was finished later is kept, even if the log is read several times.
         try write(later, to: next)
-        _ = try next.recover(.first)
-        #expect(place.exists(SnapshotFile(.finished(later.id), of: .first).name))
+        _ = try next.recover()
+        #expect(place.exists(SnapshotFile.finished(later.id).name))
         next.close()
     }
 
@@ -79,15 +79,13 @@ struct SnapshotFilesTests {
     func uselessParts() throws {
         let storage = try place.open()
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: StorageSamples.commands(1, 20, term: 2))])
+        try storage.commit([StorageBatch(entries: StorageSamples.commands(1, 20, term: 2))])
         let earlier = try StorageSamples.snapshot(at: 5)
         let named = try StorageSamples.snapshot(at: 10)
-        _ = try storage.bodies.resume(earlier, for: .first)
-        _ = try storage.bodies.resume(earlier, for: GroupID(rawValue: 2))
+        _ = try storage.bodies.resume(earlier)
         try write(named, to: storage)
-        try storage.commit([StorageBatch(group: .first, snapshot: named)])
-        #expect(!place.exists(SnapshotFile(.part(earlier.id), of: .first).name))
-        #expect(place.exists(SnapshotFile(.part(earlier.id), of: GroupID(rawValue: 2)).name))
+        try storage.commit([StorageBatch(snapshot: named)])
+        #expect(!place.exists(SnapshotFile.part(earlier.id).name))
     }
 
     // MARK: Writing
@@ -98,7 +96,7 @@ struct SnapshotFilesTests {
         defer { storage.close() }
         let recording = try #require(CrashRecorder.systemCalls.start(place.data))
         defer { recording.stop() }
-        let writer = try storage.bodies.create(for: .first)
+        let writer = try storage.bodies.create()
         let piece = [UInt8](repeating: 7, count: 1 << 20)
         for _ in 0..<40 { try piece.withUnsafeBytes { try writer.append($0) } }
         #expect(writer.size == 40 << 20)
@@ -121,15 +119,14 @@ struct SnapshotFilesTests {
         var body = (0..<251).map { UInt8($0) }
         while body.count < size { body += body }
         body.removeLast(body.count - size)
-        let writer = try storage.bodies.create(for: .first)
+        let writer = try storage.bodies.create()
         for start in stride(from: 0, to: size, by: piece) {
             try body[start...].prefix(piece).withUnsafeBytes { try writer.append($0) }
         }
         var snapshot = try StorageSamples.snapshot(at: 10)
         snapshot.size = UInt64(size)
         try writer.finish(as: snapshot)
-        let written = try TestDirectory.bytes(
-            of: place.data + "/" + SnapshotFile(.finished(snapshot.id), of: .first).name)
+        let written = try TestDirectory.bytes(of: place.data + "/" + SnapshotFile.finished(snapshot.id).name)
         let isEqual = written.count == size && memcmp(written, body, size) == 0
         #expect(isEqual)
     }
@@ -139,9 +136,9 @@ struct SnapshotFilesTests {
         let storage = try place.open()
         defer { storage.close() }
         let wanted = try StorageSamples.snapshot(at: 10)
-        let part = place.data + "/" + SnapshotFile(.part(wanted.id), of: .first).name
+        let part = place.data + "/" + SnapshotFile.part(wanted.id).name
         try StorageFile(opening: part, O_RDWR | O_CREAT).resize(to: 9000)
-        #expect(try storage.bodies.resume(wanted, for: .first).size == 3000)
+        #expect(try storage.bodies.resume(wanted).size == 3000)
         #expect(try StorageFile(opening: part, O_RDONLY).size() == 3000)
     }
 
@@ -151,14 +148,14 @@ struct SnapshotFilesTests {
         defer { storage.close() }
         let first = try StorageSamples.snapshot(at: 10)
         let second = try StorageSamples.snapshot(at: 11)
-        let received = try storage.bodies.resume(first, for: .first)
+        let received = try storage.bodies.resume(first)
         #expect(storageError { try received.finish(as: first) }?.code == .misuse)
         try StorageSamples.body(of: first.id).withUnsafeBytes { try received.append($0) }
         #expect(storageError { try received.finish(as: second) }?.code == .misuse)
         try received.finish(as: first)
         #expect(storageError { try received.finish(as: first) }?.code == .misuse)
         received.discard()
-        let body = try storage.bodies.open(first.id, of: .first).read(at: 0, count: .max)
+        let body = try storage.bodies.open(first.id).read(at: 0, count: .max)
         #expect(body == StorageSamples.body(of: first.id))
     }
 
@@ -168,13 +165,13 @@ struct SnapshotFilesTests {
         let storage = try place.open()
         try write(snapshot, to: storage)
         storage.close()
-        #expect(storageError { _ = try storage.bodies.open(snapshot.id, of: .first) }?.code == .misuse)
-        #expect(storageError { _ = try storage.bodies.create(for: .first) }?.code == .misuse)
-        #expect(storageError { _ = try storage.bodies.resume(snapshot, for: .first) }?.code == .misuse)
+        #expect(storageError { _ = try storage.bodies.open(snapshot.id) }?.code == .misuse)
+        #expect(storageError { _ = try storage.bodies.create() }?.code == .misuse)
+        #expect(storageError { _ = try storage.bodies.resume(snapshot) }?.code == .misuse)
     }
 
     private func write(_ snapshot: Snapshot, to storage: any LogStorage) throws {
-        let writer = try storage.bodies.create(for: .first)
+        let writer = try storage.bodies.create()
         try StorageSamples.body(of: snapshot.id).withUnsafeBytes { try writer.append($0) }
         try writer.finish(as: snapshot)
     }

@@ -90,9 +90,7 @@ struct MemoryAmnesiaTests {
         await nodes[2].shutdown()
         // The lowest possible incarnation, so that the result does not depend on chance.
         let empty = MemoryStorage()
-        try empty.commit([
-            StorageBatch(group: .first, hardState: HardState(member: Member(id: 3, incarnation: 1)))
-        ])
+        try empty.commit([StorageBatch(hardState: HardState(member: Member(id: 3, incarnation: 1)))])
         let third = try await start(3, empty, on: network)
         nodes[2] = third
         let own = try await poll("node 3 is accepted") {
@@ -194,15 +192,15 @@ struct MemoryAmnesiaTests {
     }
 
     private func copy(of storage: MemoryStorage) throws -> MemoryStorage {
-        let recovered = try storage.recover(.first)
+        let recovered = try storage.recover()
         let copy = MemoryStorage()
         var next: LogIndex = 1
         while next <= recovered.terms.last.index {
-            let batch = try storage.entries(of: .first, in: next..<recovered.terms.last.index.next, maxBytes: .max)
-            try copy.commit([StorageBatch(group: .first, entries: batch)])
+            let batch = try storage.entries(in: next..<recovered.terms.last.index.next, maxBytes: .max)
+            try copy.commit([StorageBatch(entries: batch)])
             next = batch.lastIndex.next
         }
-        try copy.commit([StorageBatch(group: .first, hardState: recovered.hardState)])
+        try copy.commit([StorageBatch(hardState: recovered.hardState)])
         return copy
     }
 }

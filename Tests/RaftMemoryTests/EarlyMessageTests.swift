@@ -18,9 +18,7 @@ struct EarlyMessageTests {
         init(_ message: Message) { self.message = message }
 
         func start(identity: NodeIdentity, receiver: any TransportReceiver) async throws {
-            receiver.received([
-                Envelope(group: .first, from: EarlyMessageTests.other, to: identity.member, message: message)
-            ])
+            receiver.received([Envelope(from: EarlyMessageTests.other, to: identity.member, message: message)])
         }
         func updateIdentity(_ identity: NodeIdentity) {}
         func updatePeers(_ peers: [Peer]) {}
@@ -87,7 +85,7 @@ struct EarlyMessageTests {
             payload: MembershipCodec.encode(ConfigurationPayload(cluster: cluster, membership: membership)))
         try storage.commit([
             StorageBatch(
-                group: .first, entries: builder.finish(),
+                entries: builder.finish(),
                 hardState: HardState(
                     cluster: cluster, member: member, startCounter: 3, term: 1, largestPromise: 3_600_000_000_000))
         ])

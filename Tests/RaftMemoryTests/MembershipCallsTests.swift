@@ -134,7 +134,7 @@ struct MembershipCallsTests {
         var commitsInstantly: Bool { false }
         var heldCommits: Int { held.load(ordering: .relaxed) }
         func hang(_ value: Bool) { isHanging.withLock { $0 = value } }
-        func recover(_ group: GroupID) throws -> RecoveredGroup { try inner.recover(group) }
+        func recover() throws -> RecoveredLog { try inner.recover() }
         func commit(_ batches: [StorageBatch]) throws {
             if isHanging.withLock({ $0 }) {
                 held.add(1, ordering: .relaxed)
@@ -142,8 +142,8 @@ struct MembershipCallsTests {
             }
             try inner.commit(batches)
         }
-        func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-            try inner.entries(of: group, in: range, maxBytes: maxBytes)
+        func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+            try inner.entries(in: range, maxBytes: maxBytes)
         }
         func close() {}
     }

@@ -30,7 +30,7 @@ struct ReadGuaranteeTests {
         _ = try await leader.wait(for: RaftCondition("a state") { ($0.lease ?? .zero) > .zero }, atMost: .seconds(30))
         #expect(try await leader.read(.lease) { $0.values } == [1])
         for id in cluster.ids {
-            let promised = try #require(try cluster.storages[id]?.recover(.first).hardState?.largestPromise)
+            let promised = try #require(try cluster.storages[id]?.recover().hardState?.largestPromise)
             #expect(promised == EngineOptions().promise)
         }
         await cluster.stopAll()

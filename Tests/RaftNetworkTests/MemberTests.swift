@@ -68,7 +68,7 @@ struct MemberTests {
 
         func send(round: UInt64, to other: Member) async throws {
             let heartbeat = Heartbeat(term: 3, stream: 1, previous: .zero, leaderCommit: .zero, round: round)
-            let envelope = Envelope(group: .first, from: member, to: other, message: .heartbeat(heartbeat))
+            let envelope = Envelope(from: member, to: other, message: .heartbeat(heartbeat))
             try await environment.eventLoop.submit { [transport] in
                 transport.send(envelope)
                 transport.flush()

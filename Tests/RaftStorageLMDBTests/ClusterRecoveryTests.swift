@@ -67,33 +67,33 @@ struct ClusterRecoveryTests {
     private func prepare(withSnapshot: Bool = false) throws -> HardState {
         let storage = MarkedStorage(try place.open(), mark: FileMarkStore(at: mark), node: 1)
         defer { storage.close() }
-        _ = try storage.recover(.first)
+        _ = try storage.recover()
         var hard = hardState(4, commitHint: 7)
         hard.cluster = Self.old
-        try storage.commit([StorageBatch(group: .first, entries: try Self.entries(), hardState: hard)])
+        try storage.commit([StorageBatch(entries: try Self.entries(), hardState: hard)])
         if withSnapshot {
             let snapshot = try SnapshotBody.write(
                 CodableView(machine: Tape(commands: [[2], [3], [4]])),
                 as: Snapshot(
                     last: LogID(term: 2, index: 4), cluster: Self.old,
                     configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: try Self.membership())),
-                to: try #require(storage.snapshots).create(for: .first))
-            try storage.commit([StorageBatch(group: .first, snapshot: snapshot, purgeThrough: snapshot.last)])
+                to: try #require(storage.snapshots).create())
+            try storage.commit([StorageBatch(snapshot: snapshot, purgeThrough: snapshot.last)])
         }
         return hard
     }
 
     /// Returns the data as a starting node reads it.
-    private func started(_ data: String? = nil, _ mark: String? = nil) throws -> (RecoveredGroup, Tape?) {
+    private func started(_ data: String? = nil, _ mark: String? = nil) throws -> (RecoveredLog, Tape?) {
         let provider = provider(data, mark)
         let inner = try provider.open(TemporaryDirectory.context)
         let storage = MarkedStorage(inner, mark: try #require(provider.mark), node: 1)
         defer { storage.close() }
-        let found = try storage.recover(.first)
+        let found = try storage.recover()
         guard let snapshot = found.snapshot else { return (found, nil) }
         var tape = Tape()
         try SnapshotBody.read(
-            snapshot, from: try #require(storage.snapshots).open(snapshot.id, of: .first), isCancelled: { false }
+            snapshot, from: try #require(storage.snapshots).open(snapshot.id), isCancelled: { false }
         ) { try tape.restore(from: $0) }
         return (found, tape)
     }
@@ -145,8 +145,8 @@ struct ClusterRecoveryTests {
         var hard = try prepare()
         hard.term = Term(maximumWireValue - 1)
         let storage = try place.open()
-        _ = try storage.recover(.first)
-        try storage.commit([StorageBatch(group: .first, hardState: hard)])
+        _ = try storage.recover()
+        try storage.commit([StorageBatch(hardState: hard)])
         storage.close()
         let recovery = try open()
         #expect(recovery.found.hardState?.term == hard.term)
@@ -217,8 +217,8 @@ struct ClusterRecoveryTests {
     func restored() throws {
         try prepare(withSnapshot: true)
         let source = try place.open()
-        let backup = try #require(try source.recover(.first).snapshot)
-        let body = try source.bodies.open(backup.id, of: .first)
+        let backup = try #require(try source.recover().snapshot)
+        let body = try source.bodies.open(backup.id)
         source.close()
         let occupied = try open()
         #expect(

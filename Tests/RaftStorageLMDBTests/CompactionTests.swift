@@ -35,29 +35,27 @@ struct CompactionTests {
     /// Commits 3,000 entries of 1,000 bytes.
     private func fill(_ storage: LMDBStorage, from first: LogIndex = 1) throws {
         for step in 0..<30 {
-            try storage.commit([
-                StorageBatch(group: .first, entries: commands(first + 100 * step, 100, size: 1000))
-            ])
+            try storage.commit([StorageBatch(entries: commands(first + 100 * step, 100, size: 1000))])
         }
     }
 
     private func purge(_ storage: LMDBStorage, through index: LogIndex) throws {
-        try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: index))])
+        try storage.commit([StorageBatch(purgeThrough: LogID(term: 1, index: index))])
     }
 
     @Test("A large file that is mostly free is compacted, and the log continues in the new one (D14)")
     func shrinks() throws {
         let storage = try open()
-        try storage.commit([StorageBatch(group: .first, hardState: hardState(3))])
+        try storage.commit([StorageBatch(hardState: hardState(3))])
         try fill(storage)
         try purge(storage, through: 2990)
         #expect(fileSize > 3_000_000)
         try storage.compactIfUseful()
         #expect(fileSize < 1_000_000)
-        #expect(try storage.entries(of: .first, in: 2991..<3001, maxBytes: .max) == commands(2991, 10, size: 1000))
+        #expect(try storage.entries(in: 2991..<3001, maxBytes: .max) == commands(2991, 10, size: 1000))
         try #require(storage.place).check()
-        try storage.commit([StorageBatch(group: .first, entries: commands(3001, 10))])
-        #expect(try storage.recover(.first).terms.last.index == 3010)
+        try storage.commit([StorageBatch(entries: commands(3001, 10))])
+        #expect(try storage.recover().terms.last.index == 3010)
         storage.close()
         #expect(!place.exists("DIRTY") && !place.exists("raft.mdb.new"))
         let found = try place.recovered()
@@ -94,9 +92,9 @@ struct CompactionTests {
         defer { storage.close() }
         try fill(storage)
         try purge(storage, through: 2990)
-        #expect(try storage.usable().1[.first]?.awaitsCleaning == true)
+        #expect(try storage.usable().log.awaitsCleaning == true)
         try storage.compactIfUseful()
-        #expect(try storage.usable().1[.first]?.awaitsCleaning == false)
+        #expect(try storage.usable().log.awaitsCleaning == false)
     }
 
     @Test("Without room for a new file, the old one stays in use (D4, D14)")
@@ -110,7 +108,7 @@ struct CompactionTests {
         try storage.compactIfUseful()
         #expect(fileSize == before && !place.exists("raft.mdb.new"))
         #expect(sink.events(of: .storageCompacted).count == 1)
-        try storage.commit([StorageBatch(group: .first, entries: commands(3001, 10))])
+        try storage.commit([StorageBatch(entries: commands(3001, 10))])
         fault.set(nil)
         storage.close()
         #expect(try place.recovered().terms.last.index == 3010)
@@ -120,15 +118,15 @@ struct CompactionTests {
     func reader() throws {
         let storage = try open()
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 5))])
-        let (old, groups) = try storage.usable()
-        let table = try #require(groups[.first]?.table)
+        try storage.commit([StorageBatch(entries: commands(1, 5))])
+        let (old, log) = try storage.usable()
+        let table = try #require(log.table)
         try old.read { transaction in
             try storage.compact()
-            try storage.commit([StorageBatch(group: .first, truncateAfter: 2)])
+            try storage.commit([StorageBatch(truncateAfter: 2)])
             #expect(try transaction.entry(at: 5, in: table) != nil)
         }
-        #expect(try storage.recover(.first).terms.last.index == 2)
+        #expect(try storage.recover().terms.last.index == 2)
     }
 
     @Test("The file grows only as far as it may, and the reserve suits the disk (D14)")
@@ -158,14 +156,14 @@ struct CompactionTests {
 
         init(_ inner: LMDBStorage) { self.inner = inner }
 
-        func recover(_ group: GroupID) throws -> RecoveredGroup { try inner.recover(group) }
+        func recover() throws -> RecoveredLog { try inner.recover() }
         func commit(_ batches: [StorageBatch]) throws {
             try inner.commit(batches)
             try inner.compact()
         }
         func hasRoom(forEntries bytes: Int) throws -> Bool { try inner.hasRoom(forEntries: bytes) }
-        func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-            try inner.entries(of: group, in: range, maxBytes: maxBytes)
+        func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+            try inner.entries(in: range, maxBytes: maxBytes)
         }
         func close() { inner.close() }
     }

@@ -28,7 +28,7 @@ struct CopyingThreadTests {
         let index = LogIndex(UInt64(number))
         let term = Term(UInt64(number))
         return StorageBatch(
-            group: .first, truncateAfter: index.previous,
+            truncateAfter: index.previous,
             entries: commands(index, 2, term: term, size: number % 10 == 0 ? 9000 : 2500),
             purgeThrough: number % 7 == 0
                 ? LogID(term: Term(UInt64(number - 3)), index: LogIndex(UInt64(number - 3))) : nil,
@@ -40,7 +40,7 @@ struct CopyingThreadTests {
         let other = try TemporaryDirectory()
         mkdir(other.path + "/node", 0o700)
         try image.write(to: other.data)
-        let found = try other.recovered(.first, Self.options())
+        let found = try other.recovered(Self.options())
         guard let term = found.hardState?.term else { return found.terms.last == .zero ? 0 : nil }
         let isWhole = found.damage == nil && found.terms.last == LogID(term: term, index: LogIndex(term.rawValue + 1))
         return isWhole ? Int(term.rawValue) : nil

@@ -14,7 +14,7 @@ struct DamageTests {
 
     private func filled(_ entries: EntryBatch) throws -> [UInt8] {
         let storage = try place.open()
-        try storage.commit([StorageBatch(group: .first, entries: entries, hardState: hardState(1))])
+        try storage.commit([StorageBatch(entries: entries, hardState: hardState(1))])
         storage.close()
         return try place.bytes()
     }
@@ -41,19 +41,19 @@ struct DamageTests {
         try Self.spoil(&bytes, entry: 13, entries)
         try place.replace(with: bytes)
         let storage = try place.open()
-        let recovered = try storage.recover(.first)
+        let recovered = try storage.recover()
         #expect(recovered.terms.last.index == 12 && recovered.damage?.firstIndex == 13)
         // The last index is stored separately from the entries.
         #expect(recovered.damage?.last == entries.id(at: 19))
         #expect(recovered.damage?.description == "entries 13")
-        #expect(try storage.entries(of: .first, in: 1..<13, maxBytes: .max).count == 12)
-        #expect(storageError { _ = try storage.entries(of: .first, in: 1..<14, maxBytes: .max) }?.code == .damaged)
+        #expect(try storage.entries(in: 1..<13, maxBytes: .max).count == 12)
+        #expect(storageError { _ = try storage.entries(in: 1..<14, maxBytes: .max) }?.code == .damaged)
         storage.close()
 
         let inspection = try LMDBInspection(directory: place.data)
         #expect(!inspection.isIntact)
-        #expect(inspection.groups.first?.damage.map(\.index) == [13])
-        #expect(inspection.groups.first?.entryCount == 19)
+        #expect(inspection.log?.damage.map(\.index) == [13])
+        #expect(inspection.log?.entryCount == 19)
     }
 
     @Test("One commit replaces damaged entries and removes later ones, even if they cannot be read (D3)")
@@ -63,11 +63,9 @@ struct DamageTests {
         for index: LogIndex in [4, 5] { try Self.spoil(&bytes, entry: index, entries) }
         try place.replace(with: bytes)
         let storage = try place.open()
-        #expect(try storage.recover(.first).damage?.last?.index == 6)
+        #expect(try storage.recover().damage?.last?.index == 6)
         let repairs = commands(4, 2, term: 9)
-        try storage.commit([
-            StorageBatch(group: .first, truncateAfter: 5, repairs: repairs, hardState: hardState(9))
-        ])
+        try storage.commit([StorageBatch(truncateAfter: 5, repairs: repairs, hardState: hardState(9))])
         storage.close()
         let found = try place.recovered()
         #expect(found.terms.last == repairs.id(at: 1) && found.damage == nil)
@@ -80,7 +78,7 @@ struct DamageTests {
         try Self.spoil(&bytes, entry: 4, entries)
         try place.replace(with: bytes)
         let storage = try place.open()
-        let error = storageError { try storage.commit([StorageBatch(group: .first, truncateAfter: 4)]) }
+        let error = storageError { try storage.commit([StorageBatch(truncateAfter: 4)]) }
         #expect(error?.code == .damaged && error?.message.contains("log entry 4") == true)
         storage.close()
         #expect(!place.exists("DIRTY"))
@@ -110,17 +108,15 @@ struct DamageTests {
         for index in [5, 13, 14, 20] as [LogIndex] { try Self.spoil(&bytes, entry: index, entries) }
         try place.replace(with: bytes)
         let storage = try place.open()
-        #expect(try storage.recover(.first).damage?.description == "entries 5, 13 to 14, 20")
-        try storage.commit([StorageBatch(group: .first, repairs: entries.slice(from: 5, maxCount: 9))])
-        #expect(try storage.recover(.first).damage?.firstIndex == 14)
-        try storage.commit([
-            StorageBatch(group: .first, repairs: entries.slice(from: 14), entries: commands(21, 2))
-        ])
+        #expect(try storage.recover().damage?.description == "entries 5, 13 to 14, 20")
+        try storage.commit([StorageBatch(repairs: entries.slice(from: 5, maxCount: 9))])
+        #expect(try storage.recover().damage?.firstIndex == 14)
+        try storage.commit([StorageBatch(repairs: entries.slice(from: 14), entries: commands(21, 2))])
         storage.close()
         let whole = try place.recovered()
         #expect(whole.damage == nil && whole.terms.last.index == 22)
         let again = try place.open()
-        #expect(try again.entries(of: .first, in: 1..<21, maxBytes: .max) == entries)
+        #expect(try again.entries(in: 1..<21, maxBytes: .max) == entries)
         again.close()
         #expect(try LMDBInspection(directory: place.data).isIntact)
     }
@@ -129,14 +125,13 @@ struct DamageTests {
     func impossibleRepairs() throws {
         let storage = try place.open()
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 5), hardState: hardState(1))])
+        try storage.commit([StorageBatch(entries: commands(1, 5), hardState: hardState(1))])
         var later = EntryBatchBuilder(firstIndex: 5)
         later.append(.command, term: 9, payload: [])
         for repairs in [commands(5, 2), commands(7, 1), later.finish()] {
-            #expect(
-                storageError { try storage.commit([StorageBatch(group: .first, repairs: repairs)]) }?.code == .misuse)
+            #expect(storageError { try storage.commit([StorageBatch(repairs: repairs)]) }?.code == .misuse)
         }
-        #expect(try storage.recover(.first).terms.last.index == 5)
+        #expect(try storage.recover().terms.last.index == 5)
     }
 
     @Test("A changed byte in the hard state is damage (D3, M10)")
@@ -145,14 +140,14 @@ struct DamageTests {
         try Self.spoil(&bytes, hardState(1).encoded(), at: 40)
         try place.replace(with: bytes)
         let storage = try place.open()
-        let error = storageError { _ = try storage.recover(.first) }
+        let error = storageError { _ = try storage.recover() }
         #expect(error?.code == .damaged)
         #expect(error?.message.contains("hard state") == true)
         storage.close()
-        let group = try #require(try LMDBInspection(directory: place.data).groups.first)
-        #expect(group.hardState == nil)
-        #expect(group.damage.count == 1)
-        #expect(group.entryCount == 3)
+        let log = try #require(try LMDBInspection(directory: place.data).log)
+        #expect(log.hardState == nil)
+        #expect(log.damage.count == 1)
+        #expect(log.entryCount == 3)
     }
 
     @Test("A shortened file is refused before it is mapped", arguments: [0, 100, 4096, 8192, 12_000])
@@ -179,11 +174,9 @@ struct DamageTests {
     func zeroPages() throws {
         let storage = try place.open()
         for round in 0..<8 {
-            try storage.commit([
-                StorageBatch(group: .first, entries: commands(LogIndex(UInt64(round * 60 + 1)), 60, size: 200))
-            ])
+            try storage.commit([StorageBatch(entries: commands(LogIndex(UInt64(round * 60 + 1)), 60, size: 200))])
         }
-        try storage.commit([StorageBatch(group: .first, entries: commands(481, 3, size: 9000))])
+        try storage.commit([StorageBatch(entries: commands(481, 3, size: 9000))])
         storage.close()
         let before = try place.recovered()
         let bytes = try place.bytes()
@@ -207,8 +200,7 @@ struct DamageTests {
         for round in 0..<12 {
             let first = LogIndex(UInt64(round * 9 + 1))
             try storage.commit([
-                StorageBatch(
-                    group: .first, entries: commands(first, 9, size: 150), hardState: hardState(Term(UInt64(round))))
+                StorageBatch(entries: commands(first, 9, size: 150), hardState: hardState(Term(UInt64(round))))
             ])
             older.append(try place.bytes())
         }
@@ -234,7 +226,7 @@ struct DamageTests {
     }
 
     /// Checks that the recovered data equals `before`, at least up to the first reported damage.
-    private static func expect(_ found: RecoveredGroup, toBe before: RecoveredGroup, _ what: String) {
+    private static func expect(_ found: RecoveredLog, toBe before: RecoveredLog, _ what: String) {
         guard let damage = found.damage else {
             #expect(found == before, "\(what)")
             return
@@ -249,20 +241,20 @@ struct DamageTests {
     func leftover() throws {
         let storage = try place.open()
         try storage.commit([
-            StorageBatch(group: .first, entries: commands(1, 2), hardState: hardState(6)),
-            StorageBatch(group: .first, entries: commands(3, 2, term: 3)),
-            StorageBatch(group: .first, entries: commands(5, 1, term: 6)),
+            StorageBatch(entries: commands(1, 2), hardState: hardState(6)),
+            StorageBatch(entries: commands(3, 2, term: 3)),
+            StorageBatch(entries: commands(5, 1, term: 6)),
         ])
         // There was space on the disk for the repair of entry 3, but not for the cut after it.
-        try storage.commit([StorageBatch(group: .first, repairs: commands(3, 1, term: 5))])
+        try storage.commit([StorageBatch(repairs: commands(3, 1, term: 5))])
         #expect(throws: StorageError.self) {
-            try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 2, index: 4))])
+            try storage.commit([StorageBatch(purgeThrough: LogID(term: 2, index: 4))])
         }
         storage.close()
         let again = try place.open()
-        #expect(try again.recover(.first).terms.last == LogID(term: 5, index: 3))
-        try again.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 5, index: 4))])
-        let found = try again.recover(.first)
+        #expect(try again.recover().terms.last == LogID(term: 5, index: 3))
+        try again.commit([StorageBatch(purgeThrough: LogID(term: 5, index: 4))])
+        let found = try again.recover()
         again.close()
         #expect(found.terms.base == LogID(term: 5, index: 4) && found.terms.last == LogID(term: 6, index: 5))
     }
@@ -274,18 +266,16 @@ struct DamageTests {
         arguments: isProving ? [1, 2, 3] : [1])
     func flips(seed: UInt64) throws {
         let storage = try place.open()
-        let second = GroupID(rawValue: 2)
         for round in 0..<20 {
-            let first = LogIndex(UInt64(round * 12 + 1))
+            let first = LogIndex(UInt64(round * 24 + 1))
             try storage.commit([
-                StorageBatch(
-                    group: .first, entries: commands(first, 12, size: 150), hardState: hardState(Term(UInt64(round)))),
-                StorageBatch(group: second, entries: commands(first, 12, size: round % 5 == 0 ? 3000 : 10)),
+                StorageBatch(entries: commands(first, 12, size: 150), hardState: hardState(Term(UInt64(round)))),
+                StorageBatch(entries: commands(first + 12, 12, size: round % 5 == 0 ? 3000 : 10)),
             ])
         }
-        try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: 100))])
+        try storage.commit([StorageBatch(purgeThrough: LogID(term: 1, index: 100))])
         storage.close()
-        let before = try [place.recovered(), place.recovered(second)]
+        let before = try place.recovered()
         let bytes = try place.bytes()
         let used = try LMDBInspection(directory: place.data).usedBytes
         var dice = RandomNumbers(seed: seed)
@@ -301,9 +291,8 @@ struct DamageTests {
             do {
                 let storage = try place.open()
                 defer { storage.close() }
-                let found = try [storage.recover(.first), storage.recover(second)]
-                for (one, other) in zip(found, before) { Self.expect(one, toBe: other, "byte \(offset), seed \(seed)") }
-                try storage.commit([StorageBatch(group: .first, truncateAfter: 150, entries: commands(151, 20))])
+                Self.expect(try storage.recover(), toBe: before, "byte \(offset), seed \(seed)")
+                try storage.commit([StorageBatch(truncateAfter: 150, entries: commands(151, 20))])
             } catch let error as StorageError {
                 #expect([.damaged, .tooNew].contains(error.code), "byte \(offset), seed \(seed): \(error)")
             }

@@ -20,10 +20,9 @@ struct FailureTests {
     /// Returns a storage with five entries whose next commit failed.
     private func failed() throws -> any LogStorage {
         let storage = try place.open(options)
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 5), hardState: hardState(1))])
+        try storage.commit([StorageBatch(entries: commands(1, 5), hardState: hardState(1))])
         fault.set(.commit)
-        #expect(
-            storageError { try storage.commit([StorageBatch(group: .first, entries: commands(6, 1))]) }?.code == .io)
+        #expect(storageError { try storage.commit([StorageBatch(entries: commands(6, 1))]) }?.code == .io)
         fault.set(nil)
         return storage
     }
@@ -32,10 +31,10 @@ struct FailureTests {
     func final() throws {
         let storage = try failed()
         defer { storage.close() }
-        let first = storageError { try storage.commit([StorageBatch(group: .first, hardState: hardState(2))]) }
+        let first = storageError { try storage.commit([StorageBatch(hardState: hardState(2))]) }
         #expect(first?.code == .io)
-        #expect(storageError { _ = try storage.entries(of: .first, in: 1..<2, maxBytes: 1) } == first)
-        #expect(storageError { _ = try storage.recover(.first) } == first)
+        #expect(storageError { _ = try storage.entries(in: 1..<2, maxBytes: 1) } == first)
+        #expect(storageError { _ = try storage.recover() } == first)
         #expect(place.exists("DIRTY"))
         // The storage is still locked by this process.
         #expect(storageError { _ = try place.open() }?.code == .locked)
@@ -50,9 +49,9 @@ struct FailureTests {
         #expect(sink.events(of: .storageRepaired).count == 1)
         #expect(!place.exists("DIRTY"))
         #expect(!place.exists("raft.mdb.repair"))
-        #expect(try storage.recover(.first).terms.last.index == 5)
-        #expect(try storage.recover(.first).hardState == hardState(1))
-        try storage.commit([StorageBatch(group: .first, entries: commands(6, 1))])
+        #expect(try storage.recover().terms.last.index == 5)
+        #expect(try storage.recover().hardState == hardState(1))
+        try storage.commit([StorageBatch(entries: commands(6, 1))])
         storage.close()
         #expect(try place.recovered().terms.last.index == 6)
     }
@@ -65,7 +64,7 @@ struct FailureTests {
         let storage = try StorageProvider.lmdb(at: place.data, options: options).open(context)
         defer { storage.close() }
         fault.set(.commit)
-        #expect(storageError { try storage.commit([StorageBatch(group: .first, hardState: hardState(1))]) } != nil)
+        #expect(storageError { try storage.commit([StorageBatch(hardState: hardState(1))]) } != nil)
         #expect(sink.events(of: .storageFailed).count == 1)
     }
 
@@ -78,17 +77,22 @@ struct FailureTests {
         // A leftover file would take disk space that the next start needs.
         #expect(!place.exists("raft.mdb.repair"))
         fault.set(nil)
-        #expect(try place.recovered(.first, options).terms.last.index == 5)
+        #expect(try place.recovered(options).terms.last.index == 5)
         #expect(!place.exists("DIRTY"))
     }
 
-    @Test("After a failed write, data with a wrong checksum is not served (D2, D3)")
-    func repairRefused() throws {
+    /// Lets a commit fail, damages entry 3, and returns the error with which the storage then refuses to open.
+    func errorOfStartWithDamageAfterFailure() throws -> StorageError? {
         try failed().close()
         var bytes = try place.bytes()
         try DamageTests.spoil(&bytes, entry: 3, commands(1, 5))
         try place.replace(with: bytes)
-        let error = storageError { _ = try place.open() }
+        return storageError { try place.open().close() }
+    }
+
+    @Test("After a failed write, data with a wrong checksum is not served (D2, D3)")
+    func repairRefused() throws {
+        let error = try errorOfStartWithDamageAfterFailure()
         #expect(error?.code == .damaged)
         #expect(error?.message.contains("log entry 3") == true)
         #expect(place.exists("DIRTY"))

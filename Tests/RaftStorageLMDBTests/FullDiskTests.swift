@@ -25,7 +25,7 @@ struct FullDiskTests {
         var next = first
         while next < first + 5000 {
             let refusal = storageError {
-                try storage.commit([StorageBatch(group: .first, entries: commands(next, 10, size: 1000))])
+                try storage.commit([StorageBatch(entries: commands(next, 10, size: 1000))])
             }
             if let refusal { return (next, refusal) }
             next = next + 10
@@ -36,26 +36,26 @@ struct FullDiskTests {
     @Test("On a full disk, entries are refused before any write, and hard state and purges are accepted (D4)")
     func full() throws {
         let storage = try place.open(options)
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 100, size: 1000))])
+        try storage.commit([StorageBatch(entries: commands(1, 100, size: 1000))])
         fault.set(.allocate, ENOSPC)
         var (next, refusal) = fill(storage, from: 101)
         #expect(refusal?.code == .full)
         #expect(try !storage.hasRoom(forEntries: 10_000))
         var noOp = EntryBatchBuilder(firstIndex: next)
         noOp.append(.noOp, term: 1, payload: [])
-        try storage.commit([StorageBatch(group: .first, entries: noOp.finish())])
+        try storage.commit([StorageBatch(entries: noOp.finish())])
         next = next.next
         let last = next.previous
-        #expect(try storage.recover(.first).terms.last.index == last)
-        #expect(try storage.entries(of: .first, in: 1..<2, maxBytes: 1).count == 1)
-        try storage.commit([StorageBatch(group: .first, hardState: hardState(6))])
-        try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: last.previous))])
+        #expect(try storage.recover().terms.last.index == last)
+        #expect(try storage.entries(in: 1..<2, maxBytes: 1).count == 1)
+        try storage.commit([StorageBatch(hardState: hardState(6))])
+        try storage.commit([StorageBatch(purgeThrough: LogID(term: 1, index: last.previous))])
         // A purge frees space within the file, so the storage accepts writes again without a restart.
-        try storage.commit([StorageBatch(group: .first, hardState: hardState(7))])
-        try storage.commit([StorageBatch(group: .first, entries: commands(next, 10, size: 1000))])
+        try storage.commit([StorageBatch(hardState: hardState(7))])
+        try storage.commit([StorageBatch(entries: commands(next, 10, size: 1000))])
         fault.set(nil)
         #expect(try storage.hasRoom(forEntries: 10_000))
-        try storage.commit([StorageBatch(group: .first, entries: commands(next + 10, 10, size: 1000))])
+        try storage.commit([StorageBatch(entries: commands(next + 10, 10, size: 1000))])
         storage.close()
         #expect(!place.exists("DIRTY"))
         #expect(try place.recovered().terms.last.index == next + 19)
@@ -72,16 +72,16 @@ struct FullDiskTests {
         #expect(try !storage.hasRoom(forEntries: 10_000))
         var noOp = EntryBatchBuilder(firstIndex: next)
         noOp.append(.noOp, term: 1, payload: [])
-        try storage.commit([StorageBatch(group: .first, entries: noOp.finish())])
+        try storage.commit([StorageBatch(entries: noOp.finish())])
         next = next.next
-        for _ in 0..<50 { try storage.commit([StorageBatch(group: .first, hardState: hardState(6))]) }
-        #expect(try storage.entries(of: .first, in: 1..<2, maxBytes: 1).count == 1)
-        try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: next.previous))])
-        for _ in 0..<5 { try storage.commit([StorageBatch(group: .first, hardState: hardState(7))]) }
+        for _ in 0..<50 { try storage.commit([StorageBatch(hardState: hardState(6))]) }
+        #expect(try storage.entries(in: 1..<2, maxBytes: 1).count == 1)
+        try storage.commit([StorageBatch(purgeThrough: LogID(term: 1, index: next.previous))])
+        for _ in 0..<5 { try storage.commit([StorageBatch(hardState: hardState(7))]) }
         (next, refusal) = fill(storage, from: next)
         #expect(refusal?.code == .full)
         fault.set(nil)
-        try storage.commit([StorageBatch(group: .first, entries: commands(next, 100, size: 1000))])
+        try storage.commit([StorageBatch(entries: commands(next, 100, size: 1000))])
         storage.close()
         #expect(try place.recovered().terms.last.index == next + 99)
     }
@@ -90,7 +90,7 @@ struct FullDiskTests {
     func fileTooLarge() throws {
         let storage = try place.open(options)
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, hardState: hardState(1))])
+        try storage.commit([StorageBatch(hardState: hardState(1))])
         fault.set(.allocate, EFBIG)
         #expect(fill(storage, from: 1).refusal?.code == .full)
     }
@@ -99,7 +99,7 @@ struct FullDiskTests {
     func start() throws {
         let options = TemporaryDirectory.options { $0.writeAheadLogBytes = 1 << 16 }
         let first = try place.open(options)
-        try first.commit([StorageBatch(group: .first, entries: commands(1, 5))])
+        try first.commit([StorageBatch(entries: commands(1, 5))])
         first.close()
         #expect(!place.exists("raft.mdb-lock"), "LMDB would store into this file through a memory map")
         let recording = try #require(CrashRecorder.systemCalls.start(place.path))
@@ -107,14 +107,14 @@ struct FullDiskTests {
         recording.fail(.noGrowth)
         let storage = try place.open(options)
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, hardState: hardState(2))])
-        #expect(try storage.recover(.first).terms.last.index == 5)
+        try storage.commit([StorageBatch(hardState: hardState(2))])
+        #expect(try storage.recover().terms.last.index == 5)
     }
 
     @Test("The space of a sparse copy is allocated before it is used (D4)")
     func sparse() throws {
         let storage = try place.open()
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 5), hardState: hardState(1))])
+        try storage.commit([StorageBatch(entries: commands(1, 5), hardState: hardState(1))])
         storage.close()
         let bytes = try place.bytes()
         let used = try #require(bytes.lastIndex { $0 != 0 })
@@ -143,9 +143,7 @@ struct FullDiskTests {
         var refusal: StorageError?
         while refusal == nil, next < 10_000 {
             refusal = storageError {
-                try storage.commit([
-                    StorageBatch(group: .first, entries: commands(next, 50, size: 500), hardState: hardState(1))
-                ])
+                try storage.commit([StorageBatch(entries: commands(next, 50, size: 500), hardState: hardState(1))])
             }
             if refusal == nil { next = next + 50 }
         }
@@ -154,14 +152,13 @@ struct FullDiskTests {
         #expect(sink.events(of: .mapGrown).count == 2)
         for index in stride(from: 1000, through: next.previous.rawValue, by: 500) {
             try storage.commit([
-                StorageBatch(
-                    group: .first, purgeThrough: LogID(term: 1, index: LogIndex(index)), hardState: hardState(2))
+                StorageBatch(purgeThrough: LogID(term: 1, index: LogIndex(index)), hardState: hardState(2))
             ])
         }
-        for _ in 0..<5 { try storage.commit([StorageBatch(group: .first, hardState: hardState(3))]) }
-        try storage.commit([StorageBatch(group: .first, entries: commands(next, 50, size: 500))])
+        for _ in 0..<5 { try storage.commit([StorageBatch(hardState: hardState(3))]) }
+        try storage.commit([StorageBatch(entries: commands(next, 50, size: 500))])
         storage.close()
-        #expect(try place.recovered(.first, options).terms.last.index == next + 49)
+        #expect(try place.recovered(options).terms.last.index == next + 49)
         #expect(try LMDBInspection(directory: place.data).isIntact)
     }
 }

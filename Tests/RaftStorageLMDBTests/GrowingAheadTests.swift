@@ -26,7 +26,7 @@ struct GrowingAheadTests {
         options.reserve = Self.reserve
         let storage = try LMDBStorage(
             in: DataDirectory(place.data), context: TemporaryDirectory.context, tracer: .silent, options: options)
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1))])
+        try storage.commit([StorageBatch(entries: commands(1, 1))])
         return storage
     }
 
@@ -39,7 +39,7 @@ struct GrowingAheadTests {
         try storage.growAhead()
         let (environment, _) = try storage.usable()
         let before = (fileSize, environment.mapSize)
-        let batch = StorageBatch(group: .first, entries: commands(2, 1))
+        let batch = StorageBatch(entries: commands(2, 1))
         #expect(try storage.makeRoom(for: [batch], beside: Self.reserve / 8 * 3).limit == nil)
         #expect((fileSize, environment.mapSize) == before)
     }
@@ -83,7 +83,7 @@ struct GrowingAheadTests {
         let storage = try LMDBStorage(
             in: DataDirectory(place.data), context: context, tracer: .silent, options: options)
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1))])
+        try storage.commit([StorageBatch(entries: commands(1, 1))])
         #expect(try storage.hasRoom(forEntries: 2 * Self.reserve) == (bytes == 0))
     }
 
@@ -95,7 +95,7 @@ struct GrowingAheadTests {
                 $0.writeAheadLogBytes = 1 << 18
             })
         // Enough blocks for a copy at once.
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1, size: 9000))])
+        try storage.commit([StorageBatch(entries: commands(1, 1, size: 9000))])
         await withCheckedContinuation { copied in storage.whenCopied { copied.resume() } }
         storage.close()
         #expect(try #require(fileSize) >= Self.reserve + Self.reserve / 2)

@@ -22,7 +22,7 @@ struct OwnershipTests {
             #expect(error?.code == .locked)
             #expect(error?.message.contains("in use by process \(getpid())") == true)
         }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1))])
+        try storage.commit([StorageBatch(entries: commands(1, 1))])
         storage.close()
         #expect(try place.recovered().terms.last.index == 1)
     }
@@ -62,17 +62,5 @@ struct OwnershipTests {
         defer { unlink(place.path + "/node") }
         #expect(storageError { _ = try place.open() }?.code == .io)
         #expect(storageError { _ = try LMDBInspection(directory: place.data) }?.code == .io)
-    }
-
-    @Test("Too many groups are refused, and the storage still works")
-    func tooManyGroups() throws {
-        let storage = try place.open(TemporaryDirectory.options { $0.maximumGroups = 2 })
-        for group in 1...2 {
-            try storage.commit([StorageBatch(group: GroupID(rawValue: UInt32(group)), entries: commands(1, 1))])
-        }
-        let third = [StorageBatch(group: GroupID(rawValue: 3), entries: commands(1, 1))]
-        #expect(storageError { try storage.commit(third) }?.code == .misuse)
-        try storage.commit([StorageBatch(group: .first, entries: commands(2, 1))])
-        storage.close()
     }
 }

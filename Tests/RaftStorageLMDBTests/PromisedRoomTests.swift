@@ -30,12 +30,39 @@ struct PromisedRoomTests {
         return stat(file, &status) == 0 ? Int(status.st_size) : 0
     }
 
+    /// Creates a log whose entries take turns with free pages.
+    private func writeScatteredEntries(_ count: Int, _ options: LMDBOptions) throws {
+        var options = options
+        options.writeAheadLogBytes = 0
+        options.initialMapSize = 4 << 20
+        try place.open(options).close()
+        let storage = try LMDBStorage(
+            in: DataDirectory(place.data), context: TemporaryDirectory.context, tracer: .silent, options: options)
+        defer { storage.close() }
+        let (environment, log) = try storage.usable()
+        // The keys of these fillers come before all others in the main table.
+        try environment.write { transaction in
+            var writer = try EnvironmentWriter(transaction, state: log, path: environment.path)
+            for number in 1...count {
+                let entry = commands(LogIndex(UInt64(number)), 1, size: 3000)
+                try writer.apply(StorageBatch(entries: entry))
+                try entry.withUnsafeBytes {
+                    try transaction.replace($0, at: entry.firstIndex, in: transaction.openMain())
+                }
+            }
+        }
+        try environment.write { transaction in
+            let cursor = try Cursor(transaction, transaction.openMain())
+            for _ in 1...count where try cursor.first() != nil { try cursor.delete() }
+        }
+    }
+
     /// Commits one entry after the other until one is refused, and returns the index of the last.
     private func fill(_ storage: any LogStorage, after first: LogIndex, size: Int) throws -> LogIndex {
         var last = first
         while last < first + 1000 {
             do {
-                try storage.commit([StorageBatch(group: .first, entries: commands(last.next, 1, size: size))])
+                try storage.commit([StorageBatch(entries: commands(last.next, 1, size: size))])
             } catch let error as StorageError where error.code == .full {
                 return last
             }
@@ -48,7 +75,7 @@ struct PromisedRoomTests {
     private static func noOp(at index: LogIndex) -> StorageBatch {
         var builder = EntryBatchBuilder(firstIndex: index)
         builder.append(.noOp, term: 1, payload: [])
-        return StorageBatch(group: .first, entries: builder.finish())
+        return StorageBatch(entries: builder.finish())
     }
 
     // MARK: Scattered pages
@@ -59,19 +86,8 @@ struct PromisedRoomTests {
     func scattered(isMapFull: Bool, wal: Int) throws {
         var options = options(wal: wal)
         if isMapFull { options.maximumMapSize = 4 << 20 }
+        try writeScatteredEntries(400, options)
         var storage = try place.open(options)
-        // The entries of two groups take turns on the pages, and those of one are purged.
-        let other = GroupID(rawValue: 2)
-        for step in 0..<20 {
-            try storage.commit(
-                (0..<20).flatMap { offset -> [StorageBatch] in
-                    let entries = commands(LogIndex(UInt64(20 * step + offset + 1)), 1, size: 3000)
-                    return [
-                        StorageBatch(group: .first, entries: entries), StorageBatch(group: other, entries: entries),
-                    ]
-                })
-        }
-        try storage.commit([StorageBatch(group: other, purgeThrough: LogID(term: 1, index: 400))])
         _ = try storage.hasRoom(forEntries: 0)
         if !isMapFull { fault.set(.allocate, ENOSPC) }
         let size = Self.size(of: place.environment)
@@ -80,17 +96,17 @@ struct PromisedRoomTests {
         try storage.commit([Self.noOp(at: last.next)])
         // More than the write-ahead log has blocks.
         for term in 2...140 as ClosedRange<UInt64> {
-            try storage.commit([StorageBatch(group: .first, hardState: hardState(Term(term)))])
+            try storage.commit([StorageBatch(hardState: hardState(Term(term)))])
         }
         storage.close()
         unlink(place.data + "/raft.journal")
         storage = try place.open(options)
         defer { storage.close() }
-        let found = try storage.recover(.first)
+        let found = try storage.recover()
         #expect(found.terms.last.index == last.next && found.hardState == hardState(140))
         // The pages are in one piece again at once after a purge.
-        try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: last.next))])
-        try storage.commit([StorageBatch(group: .first, entries: commands(last + 2, 10, size: 60_000))])
+        try storage.commit([StorageBatch(purgeThrough: LogID(term: 1, index: last.next))])
+        try storage.commit([StorageBatch(entries: commands(last + 2, 10, size: 60_000))])
     }
 
     // MARK: A copy without room
@@ -104,7 +120,7 @@ struct PromisedRoomTests {
         var storage = try place.open(options, tracer: RaftTracer(sink: sink, level: .warning))
         // So that the records which stay go round the end of the file.
         for index in 1...40 as ClosedRange<UInt64> {
-            try storage.commit([StorageBatch(group: .first, entries: commands(LogIndex(index), 1))])
+            try storage.commit([StorageBatch(entries: commands(LogIndex(index), 1))])
         }
         #expect(try storage.hasRoom(forEntries: 0))
         fault.set(.commit, ENOSPC)
@@ -114,21 +130,21 @@ struct PromisedRoomTests {
         for term: Term in [2, 3, 4] {
             #expect(try !storage.hasRoom(forEntries: 0))
             #expect(try fill(storage, after: end, size: 40) == end)
-            try storage.commit([StorageBatch(group: .first, hardState: hardState(term))])
+            try storage.commit([StorageBatch(hardState: hardState(term))])
             if term < 4 {
                 end = end.next
                 try storage.commit([Self.noOp(at: end)])
             }
             storage.close()
             storage = try place.open(options)
-            let found = try storage.recover(.first)
+            let found = try storage.recover()
             #expect(found.terms.last.index == end && found.hardState == hardState(term))
-            #expect(try storage.entries(of: .first, in: 41..<last.next, maxBytes: .max) == commands(41, last - 40))
+            #expect(try storage.entries(in: 41..<last.next, maxBytes: .max) == commands(41, last - 40))
         }
         // When the last block is taken, nothing is overwritten.
         var term: Term = 4
         while term < 100 {
-            let vote = StorageBatch(group: .first, hardState: hardState(term.next))
+            let vote = StorageBatch(hardState: hardState(term.next))
             guard storageError({ try storage.commit([vote]) }) == nil else { break }
             term = term.next
         }
@@ -136,7 +152,7 @@ struct PromisedRoomTests {
         storage = try place.open(options)
         fault.set(nil)
         #expect(try storage.hasRoom(forEntries: 1000))
-        try storage.commit([StorageBatch(group: .first, entries: commands(end.next, 1))])
+        try storage.commit([StorageBatch(entries: commands(end.next, 1))])
         storage.close()
         unlink(place.data + "/raft.journal")
         let found = try place.recovered()
@@ -149,7 +165,7 @@ struct PromisedRoomTests {
         let options = options(wal: 1 << 16)
         let first = try place.open(options)
         fault.set(.commit, ENOSPC)
-        try first.commit([StorageBatch(group: .first, hardState: hardState(1))])
+        try first.commit([StorageBatch(hardState: hardState(1))])
         first.close()
         var status = stat()
         #expect(stat(place.data + "/raft.journal", &status) == 0)
@@ -165,7 +181,7 @@ struct PromisedRoomTests {
     func shortWrite() throws {
         try place.open().close()
         let environment = try LMDBEnvironment(
-            path: place.environment, access: .readWrite, mapSize: 1 << 20, maximumTables: 1)
+            path: place.environment, access: .readWrite, mapSize: 1 << 20)
         let recording = try #require(CrashRecorder.systemCalls.start(place.data))
         defer { recording.stop() }
         recording.fail(.shortWrite(after: 0))
@@ -197,17 +213,17 @@ struct PromisedRoomTests {
     private func takeSnapshot(of size: Int, at index: LogIndex, in storage: any LogStorage) throws {
         var snapshot = try StorageSamples.snapshot(at: index, term: 1, size: 1)
         snapshot.size = UInt64(size)
-        let writer = try storage.bodies.create(for: .first)
+        let writer = try storage.bodies.create()
         try [UInt8](repeating: 0, count: size).withUnsafeBytes { try writer.append($0) }
         try writer.finish(as: snapshot)
-        try storage.commit([StorageBatch(group: .first, snapshot: snapshot, purgeThrough: snapshot.last)])
+        try storage.commit([StorageBatch(snapshot: snapshot, purgeThrough: snapshot.last)])
     }
 
     @Test("The log leaves room for a snapshot of the state and of all that the log may add to it (D14)")
     func snapshotFits() throws {
         let storage = try openOnSmallDisk()
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1))])
+        try storage.commit([StorageBatch(entries: commands(1, 1))])
         try takeSnapshot(of: 2 << 20, at: 1, in: storage)
         let logged = (try fill(storage, after: 1, size: 50_000) - 1) * 50_000
         #expect(logged > 1 << 20)
@@ -221,8 +237,8 @@ struct PromisedRoomTests {
         let last = try fill(storage, after: 0, size: 50_000)
         try takeSnapshot(of: 3 << 19, at: last, in: storage)
         #expect(Self.available(in: DataDirectory(place.data)) < 3 << 19)
-        try storage.commit([StorageBatch(group: .first, entries: commands(last.next, 1))])
+        try storage.commit([StorageBatch(entries: commands(last.next, 1))])
         #expect(Self.available(in: DataDirectory(place.data)) > 4 << 20)
-        #expect(try storage.recover(.first).terms.last.index == last.next)
+        #expect(try storage.recover().terms.last.index == last.next)
     }
 }

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Random histories have the same result as a plain array")
 struct RandomHistoryTests {
-    /// The model of one group: its log as an array.
+    /// The log as an array.
     struct Model {
         var base = LogID.zero
         var entries: [EntryBatch] = []
@@ -29,13 +29,12 @@ struct RandomHistoryTests {
             $0.writeAheadLogBytes = hasWriteAheadLog ? 1 << 16 : 0
             $0.copyStep = 5
         }
-        var models = [Model](repeating: Model(), count: 3)
+        var model = Model()
         var storage = try place.open(options)
         for step in 0..<(isProving ? 150 : 50) {
             var batches: [StorageBatch] = []
             for _ in 0..<Int.random(in: 1...3, using: &dice) {
-                let which = Int.random(in: 0..<models.count, using: &dice)
-                batches.append(batch(for: GroupID(rawValue: UInt32(which + 1)), &models[which], &dice))
+                batches.append(batch(&model, &dice))
             }
             try storage.commit(batches)
             if Int.random(in: 0..<6, using: &dice) == 0 {
@@ -49,34 +48,30 @@ struct RandomHistoryTests {
                 }
                 storage = try place.open(options)
             }
-            for (which, model) in models.enumerated() {
-                let group = GroupID(rawValue: UInt32(which + 1))
-                // A recovery copies everything from the write-ahead log.
-                if !hasWriteAheadLog || Int.random(in: 0..<8, using: &dice) == 0 {
-                    let found = try storage.recover(group)
-                    #expect(found.hardState == model.hardState, "seed \(seed), step \(step)")
-                    #expect(
-                        found.terms.base == model.base && found.terms.last == model.last, "seed \(seed), step \(step)")
-                }
-                guard !model.entries.isEmpty else { continue }
-                var read: [EntryBatch] = []
-                // A read ends where the entries are in memory.
-                while read.last?.lastIndex ?? model.base.index < model.last.index {
-                    read.append(
-                        try storage.entries(
-                            of: group, in: (read.last?.lastIndex ?? model.base.index).next..<model.last.index.next,
-                            maxBytes: .max))
-                }
-                #expect(EntryBatch.joining(read) == EntryBatch.joining(model.entries), "seed \(seed), step \(step)")
+            // A recovery copies everything from the write-ahead log.
+            if !hasWriteAheadLog || Int.random(in: 0..<8, using: &dice) == 0 {
+                let found = try storage.recover()
+                #expect(found.hardState == model.hardState, "seed \(seed), step \(step)")
+                #expect(found.terms.base == model.base && found.terms.last == model.last, "seed \(seed), step \(step)")
             }
+            guard !model.entries.isEmpty else { continue }
+            var read: [EntryBatch] = []
+            // A read ends where the entries are in memory.
+            while read.last?.lastIndex ?? model.base.index < model.last.index {
+                read.append(
+                    try storage.entries(
+                        in: (read.last?.lastIndex ?? model.base.index).next..<model.last.index.next,
+                        maxBytes: .max))
+            }
+            #expect(EntryBatch.joining(read) == EntryBatch.joining(model.entries), "seed \(seed), step \(step)")
         }
         storage.close()
         #expect(try LMDBInspection(directory: place.data).isIntact, "seed \(seed)")
     }
 
     /// Returns a random valid batch, and applies it to the model.
-    private func batch(for group: GroupID, _ model: inout Model, _ dice: inout RandomNumbers) -> StorageBatch {
-        var batch = StorageBatch(group: group)
+    private func batch(_ model: inout Model, _ dice: inout RandomNumbers) -> StorageBatch {
+        var batch = StorageBatch()
         if Int.random(in: 0..<4, using: &dice) == 0 {
             let keep = Int.random(in: 0...model.entries.count, using: &dice)
             batch.truncateAfter = model.base.index + keep

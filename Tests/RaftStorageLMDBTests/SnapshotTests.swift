@@ -23,16 +23,16 @@ struct SnapshotTests {
         let file = body(of: named)
         if isMissing { unlink(file) } else { try StorageFile(opening: file, O_WRONLY).resize(to: 5) }
         let storage = try place.open()
-        #expect(try storage.recover(.first).snapshot == named)
-        let error = storageError { try named.verify(try storage.bodies.open(named.id, of: .first)) }
+        #expect(try storage.recover().snapshot == named)
+        let error = storageError { try named.verify(try storage.bodies.open(named.id)) }
         #expect(error?.code == (isMissing ? .missing : .damaged))
         // Another node may send the same snapshot again.
         try write(named, to: storage)
-        try named.verify(try storage.bodies.open(named.id, of: .first))
+        try named.verify(try storage.bodies.open(named.id))
         if isMissing { unlink(file) } else { try StorageFile(opening: file, O_WRONLY).resize(to: 5) }
         storage.close()
-        let group = try #require(try LMDBInspection(directory: place.data).groups.first)
-        #expect(!group.isSnapshotIntact && group.damage.first?.reason.contains(file) == true)
+        let log = try #require(try LMDBInspection(directory: place.data).log)
+        #expect(!log.isSnapshotIntact && log.damage.first?.reason.contains(file) == true)
     }
 
     @Test("A changed byte in the record of a snapshot is damage (D3)")
@@ -43,11 +43,11 @@ struct SnapshotTests {
         try place.replace(with: bytes)
         let error = storageError { _ = try place.open() }
         #expect(error?.code == .damaged)
-        #expect(error?.message.contains("snapshot of group 1") == true)
-        let group = try #require(try LMDBInspection(directory: place.data).groups.first)
-        #expect(group.snapshot == nil)
-        #expect(group.damage.count == 1)
-        #expect(group.entryCount == 10)
+        #expect(error?.message.contains("raft.mdb, snapshot: ") == true)
+        let log = try #require(try LMDBInspection(directory: place.data).log)
+        #expect(log.snapshot == nil)
+        #expect(log.damage.count == 1)
+        #expect(log.entryCount == 10)
     }
 
     @Test("After a failed write, the snapshot is recovered too (D2)")
@@ -65,11 +65,11 @@ struct SnapshotTests {
                 $0.writeAheadLogBytes = 1 << 16
                 $0.copyStep = 1000
             })
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 20))])
+        try storage.commit([StorageBatch(entries: commands(1, 20))])
         let (first, second) = try (snapshot(at: 10), snapshot(at: 10, size: 2000))
         for named in [first, second] {
             try write(named, to: storage)
-            try storage.commit([StorageBatch(group: .first, snapshot: named)])
+            try storage.commit([StorageBatch(snapshot: named)])
         }
         storage.close()
         #expect(access(body(of: first), F_OK) != 0 && access(body(of: second), F_OK) == 0)
@@ -81,12 +81,12 @@ struct SnapshotTests {
     func inspected() throws {
         let named = try filled()
         let inspection = try LMDBInspection(directory: place.data)
-        let group = try #require(inspection.groups.first)
+        let log = try #require(inspection.log)
         #expect(inspection.isIntact)
-        #expect(group.snapshot == named)
-        #expect(group.isSnapshotIntact)
-        #expect(group.base == named.last)
-        #expect(place.exists(SnapshotFile(.finished(named.id), of: .first).name))
+        #expect(log.snapshot == named)
+        #expect(log.isSnapshotIntact)
+        #expect(log.base == named.last)
+        #expect(place.exists(SnapshotFile.finished(named.id).name))
     }
 
     @Test("An inspection reports a damaged or missing body", arguments: ["changed", "cut", "missing"])
@@ -98,12 +98,12 @@ struct SnapshotTests {
         default: unlink(file)
         }
         let inspection = try LMDBInspection(directory: place.data)
-        let group = try #require(inspection.groups.first)
+        let log = try #require(inspection.log)
         #expect(!inspection.isIntact)
-        #expect(group.snapshot != nil && !group.isSnapshotIntact)
-        #expect(group.damage.count == 1)
-        #expect(group.damage.first?.reason.contains(file) == true)
-        #expect(group.entryCount == 10)
+        #expect(log.snapshot != nil && !log.isSnapshotIntact)
+        #expect(log.damage.count == 1)
+        #expect(log.damage.first?.reason.contains(file) == true)
+        #expect(log.entryCount == 10)
     }
 
     // MARK: Samples
@@ -113,14 +113,14 @@ struct SnapshotTests {
         let named = try snapshot(at: 10)
         let storage = try place.open()
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 20))])
+        try storage.commit([StorageBatch(entries: commands(1, 20))])
         try write(named, to: storage)
-        try storage.commit([StorageBatch(group: .first, snapshot: named, purgeThrough: named.last)])
+        try storage.commit([StorageBatch(snapshot: named, purgeThrough: named.last)])
         return named
     }
 
     private func body(of snapshot: Snapshot) -> String {
-        place.data + "/" + SnapshotFile(.finished(snapshot.id), of: .first).name
+        place.data + "/" + SnapshotFile.finished(snapshot.id).name
     }
 
     private func snapshot(at index: LogIndex, size: UInt64 = 3000) throws -> Snapshot {
@@ -138,7 +138,7 @@ struct SnapshotTests {
     }
 
     private func write(_ snapshot: Snapshot, to storage: any LogStorage) throws {
-        let writer = try storage.bodies.create(for: .first)
+        let writer = try storage.bodies.create()
         try bytes(of: snapshot).withUnsafeBytes { try writer.append($0) }
         try writer.finish(as: snapshot)
     }

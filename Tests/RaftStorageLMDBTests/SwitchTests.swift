@@ -14,7 +14,7 @@ struct SwitchTests {
         (.splitCommit, .killedAtAnyCall), (.splitBatch, .killedAtAnyCall), (.serveUnverified, .damage),
         (.openWithoutLock, .oneOpener), (.trustPageCache, .powerLostAfterKill), (.trustNames, .powerLostAfterKill),
         (.recoverUnverified, .damage), (.writeAfterFailedCommit, .failedCommit),
-        (.ignoreFailedCommit, .failedCommit), (.ignoreDirtyFlag, .damageAfterFailure), (.ignoreFullDisk, .reserve),
+        (.ignoreFailedCommit, .failedCommit), (.ignoreFullDisk, .reserve),
         (.snapshotWithoutSync, .snapshotCrashes), (.forgetSnapshotBody, .snapshotCrashes),
     ]
     /// Rules of the write-ahead log.
@@ -33,6 +33,15 @@ struct SwitchTests {
         let failure = try #require(report.failures.first, "\(rule) (\(rule.rule)) is not noticed")
         // An unexpected error of the suite itself would not prove that the fault was detected.
         #expect(!failure.message.contains("unexpected error"), "\(failure)")
+    }
+
+    @Test("A start that ignores a failed write does not verify a copy first (D2)", .enabled(if: Mutation.hasSwitches))
+    func dirtyFlag() async throws {
+        #expect(try FailureTests().errorOfStartWithDamageAfterFailure()?.code == .damaged)
+        let error = try await Mutation.ignoreDirtyFlag.during {
+            try FailureTests().errorOfStartWithDamageAfterFailure()
+        }
+        #expect(error == nil)
     }
 
     @Test("Each mutation of the storage is in this table and in the catalogue")

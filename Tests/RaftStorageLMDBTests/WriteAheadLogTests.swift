@@ -33,20 +33,18 @@ struct WriteAheadLogTests {
         defer { storage.close() }
         for index in 1...count {
             try storage.commit([
-                StorageBatch(
-                    group: .first, entries: commands(LogIndex(UInt64(index)), 1, term: term), hardState: hardState(term)
-                )
+                StorageBatch(entries: commands(LogIndex(UInt64(index)), 1, term: term), hardState: hardState(term))
             ])
         }
         return try DirectoryImage(of: place.data, skipping: Self.scratch)
     }
 
     /// Returns what the next process finds in `image`.
-    private func found(in image: DirectoryImage) throws -> RecoveredGroup {
+    private func found(in image: DirectoryImage) throws -> RecoveredLog {
         let other = try TemporaryDirectory()
         mkdir(other.path + "/node", 0o700)
         try image.write(to: other.data)
-        return try other.recovered(.first, Self.options())
+        return try other.recovered(Self.options())
     }
 
     /// Changes a byte in the record at a block of the write-ahead log.
@@ -61,13 +59,13 @@ struct WriteAheadLogTests {
     )
     func replayed() throws {
         var image = try killed(afterCommits: 9, of: 4)
-        let group = try found(in: image)
-        #expect(group.terms.last == LogID(term: 4, index: 9) && group.hardState == hardState(4))
+        let log = try found(in: image)
+        #expect(log.terms.last == LogID(term: 4, index: 9) && log.hardState == hardState(4))
         image.files["raft.journal"] = nil
         #expect(storageError { _ = try found(in: image) }?.code == .damaged)
 
         let storage = try place.open(Self.options())
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 9))])
+        try storage.commit([StorageBatch(entries: commands(1, 9))])
         storage.close()
         unlink(place.data + "/raft.journal")
         #expect(try place.recovered().terms.last.index == 9)
@@ -98,7 +96,7 @@ struct WriteAheadLogTests {
         var image = try killed(afterCommits: 3, of: 2)
         let other = try TemporaryDirectory()
         let storage = try other.open(Self.options())
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1), hardState: hardState(1))])
+        try storage.commit([StorageBatch(entries: commands(1, 1), hardState: hardState(1))])
         image.files["raft.mdb"] = try DirectoryImage(of: other.data, skipping: Self.scratch).files["raft.mdb"]
         storage.close()
         #expect(storageError { _ = try found(in: image) }?.code == .damaged)
@@ -117,13 +115,13 @@ struct WriteAheadLogTests {
         let older = try DirectoryImage(of: place.data, skipping: Self.scratch).files["raft.mdb"]
         var storage = try place.open(Self.options())
         for index: LogIndex in [1, 2, 3] {
-            try storage.commit([StorageBatch(group: .first, entries: commands(index, 1))])
+            try storage.commit([StorageBatch(entries: commands(index, 1))])
         }
         storage.close()
         try place.replace(with: try #require(older))
         storage = try place.open(Self.options())
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1))])
+        try storage.commit([StorageBatch(entries: commands(1, 1))])
         #expect(try found(in: DirectoryImage(of: place.data, skipping: Self.scratch)).terms.last.index == 1)
     }
 
@@ -157,15 +155,15 @@ struct WriteAheadLogTests {
     func reading() throws {
         let storage = try place.open(Self.options(copyStep: 2))
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 10))])
-        try storage.commit([StorageBatch(group: .first, entries: commands(11, 10))])
-        try storage.commit([StorageBatch(group: .first, truncateAfter: 7, entries: commands(8, 6, term: 3))])
-        #expect(try storage.entries(of: .first, in: 5..<100, maxBytes: .max) == commands(5, 3))
-        #expect(try storage.entries(of: .first, in: 8..<100, maxBytes: .max) == commands(8, 6, term: 3))
-        #expect(try storage.entries(of: .first, in: 9..<11, maxBytes: .max) == commands(9, 2, term: 3))
-        #expect(try storage.entries(of: .first, in: 9..<14, maxBytes: 1) == commands(9, 1, term: 3))
-        #expect(storageError { _ = try storage.entries(of: .first, in: 14..<15, maxBytes: 1) }?.code == .missing)
-        #expect(try storage.recover(.first).terms.last == LogID(term: 3, index: 13))
+        try storage.commit([StorageBatch(entries: commands(1, 10))])
+        try storage.commit([StorageBatch(entries: commands(11, 10))])
+        try storage.commit([StorageBatch(truncateAfter: 7, entries: commands(8, 6, term: 3))])
+        #expect(try storage.entries(in: 5..<100, maxBytes: .max) == commands(5, 3))
+        #expect(try storage.entries(in: 8..<100, maxBytes: .max) == commands(8, 6, term: 3))
+        #expect(try storage.entries(in: 9..<11, maxBytes: .max) == commands(9, 2, term: 3))
+        #expect(try storage.entries(in: 9..<14, maxBytes: 1) == commands(9, 1, term: 3))
+        #expect(storageError { _ = try storage.entries(in: 14..<15, maxBytes: 1) }?.code == .missing)
+        #expect(try storage.recover().terms.last == LogID(term: 3, index: 13))
     }
 
     @Test(
@@ -174,11 +172,11 @@ struct WriteAheadLogTests {
     func large() throws {
         let storage = try place.open(Self.options())
         defer { storage.close() }
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 1))])
-        try storage.commit([StorageBatch(group: .first, entries: commands(2, 3, size: 30_000))])
-        try storage.commit([StorageBatch(group: .first, entries: commands(5, 1), hardState: hardState(2))])
-        let group = try found(in: DirectoryImage(of: place.data, skipping: Self.scratch))
-        #expect(group.terms.last.index == 5 && group.hardState == hardState(2))
+        try storage.commit([StorageBatch(entries: commands(1, 1))])
+        try storage.commit([StorageBatch(entries: commands(2, 3, size: 30_000))])
+        try storage.commit([StorageBatch(entries: commands(5, 1), hardState: hardState(2))])
+        let log = try found(in: DirectoryImage(of: place.data, skipping: Self.scratch))
+        #expect(log.terms.last.index == 5 && log.hardState == hardState(2))
     }
 
     @Test("The map grows while a thread copies (D9)")
@@ -190,15 +188,15 @@ struct WriteAheadLogTests {
         defer { storage.close() }
         for round in 0..<400 {
             let entries = commands(LogIndex(UInt64(round * 4 + 1)), 4, size: 15_000)
-            try storage.commit([StorageBatch(group: .first, entries: entries)])
+            try storage.commit([StorageBatch(entries: entries)])
         }
-        #expect(try storage.recover(.first).terms.last.index == 1600)
+        #expect(try storage.recover().terms.last.index == 1600)
     }
 
     @Test("After a second without commits, everything is in LMDB (D11)")
     func copiedWhenQuiet() async throws {
         let storage = try place.open(Self.options(copyStep: nil))
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 3))])
+        try storage.commit([StorageBatch(entries: commands(1, 3))])
         await withCheckedContinuation { copied in storage.whenCopied { copied.resume() } }
         var image = try DirectoryImage(of: place.data, skipping: Self.scratch)
         storage.close()
@@ -211,20 +209,18 @@ struct WriteAheadLogTests {
     @Test("An inspection shows what only the write-ahead log has (D10)")
     func inspected() throws {
         let storage = try place.open(Self.options(copyStep: 2))
-        try storage.commit([StorageBatch(group: .first, entries: commands(1, 10), hardState: hardState(1))])
-        try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: 2))])
-        try storage.commit([
-            StorageBatch(group: .first, truncateAfter: 6, entries: commands(7, 2, term: 3), hardState: hardState(3))
-        ])
+        try storage.commit([StorageBatch(entries: commands(1, 10), hardState: hardState(1))])
+        try storage.commit([StorageBatch(purgeThrough: LogID(term: 1, index: 2))])
+        try storage.commit([StorageBatch(truncateAfter: 6, entries: commands(7, 2, term: 3), hardState: hardState(3))])
         let image = try DirectoryImage(of: place.data, skipping: Self.scratch)
         storage.close()
         let other = try TemporaryDirectory()
         mkdir(other.path + "/node", 0o700)
         try image.write(to: other.data)
         let inspection = try LMDBInspection(directory: other.data)
-        let group = try #require(inspection.groups.first)
-        #expect(inspection.isIntact && group.hardState == hardState(3))
-        #expect(group.base.index == 2 && group.last == LogID(term: 3, index: 8) && group.entryCount == 6)
+        let log = try #require(inspection.log)
+        #expect(inspection.isIntact && log.hardState == hardState(3))
+        #expect(log.base.index == 2 && log.last == LogID(term: 3, index: 8) && log.entryCount == 6)
     }
 
     // MARK: Damage
@@ -257,6 +253,6 @@ struct WriteAheadLogTests {
         try spoil(&image, block: 3)
         try install(image)
         let inspection = try LMDBInspection(directory: place.data)
-        #expect(inspection.damage.count == 1 && inspection.groups.first?.last.index == 2)
+        #expect(inspection.damage.count == 1 && inspection.log?.last.index == 2)
     }
 }

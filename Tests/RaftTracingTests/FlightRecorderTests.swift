@@ -30,7 +30,7 @@ struct FlightRecorderTests {
     @Test("Events below the sink's level are recorded with their fields and context, but without a message")
     func everyLevel() throws {
         let recorder = try FlightRecorder(events: 64, cluster: "demo", node: 7)
-        let tracer = tracer(recorder).with(.group(3)).scoped(to: "core")
+        let tracer = tracer(recorder).with(.peer(3)).scoped(to: "core")
         for level in TraceLevel.allCases {
             tracer.event(.sample(level), "a message", fields: [.term(3), .index(.max)])
         }
@@ -42,7 +42,7 @@ struct FlightRecorderTests {
         #expect(found.events.map(\.message) == ["", "", "", "a message", "a message", "a message", "a message"])
         for event in found.events {
             #expect(event.kind == "sample.level.\(event.level)" && event.module == "core" && !event.isTruncated)
-            #expect(event.fields == [.group(3), .term(3), .index(.max)])
+            #expect(event.fields == [.peer(3), .term(3), .index(.max)])
         }
     }
 
@@ -73,7 +73,7 @@ struct FlightRecorderTests {
     @Test("All fields of this package can be read back with their keys")
     func keys() throws {
         let fields: [TraceField] = [
-            .cluster("c"), .node(1), .identity("i"), .group(2), .term(3), .role("leader"), .index(4), .peer(5),
+            .cluster("c"), .node(1), .identity("i"), .term(3), .role("leader"), .index(4), .peer(5),
             .address("memory:1"), .reason("r"), .count(-6), .message("m"), .state("probe"), .outcome("done"),
             .module("core"), .level(.info), .bytes(7), .path("/p"),
         ]

@@ -58,7 +58,7 @@ struct TracerTests {
     @Test("A changed level applies to all tracers with the same sink")
     func changedLevel() {
         let tracer = RaftTracer(sink: sink, level: .info)
-        let child = tracer.with(.group(7))
+        let child = tracer.with(.peer(7))
         child.debug(.sample(.debug), "not yet")
         tracer.setLevel(.debug)
         child.debug(.sample(.debug), "now")
@@ -71,9 +71,9 @@ struct TracerTests {
     @Test("Fields of the context come first, and a later field replaces one with the same key")
     func context() {
         let tracer = RaftTracer(sink: sink, level: .info, fields: [.cluster("demo"), .node(1), .term(1)])
-        tracer.with(.group(2), .term(2)).info(.sample(.info), "a", fields: [.term(3), .index(9), .index(10)])
+        tracer.with(.peer(2), .term(2)).info(.sample(.info), "a", fields: [.term(3), .index(9), .index(10)])
         tracer.info(.sample(.info), "b")
-        #expect(sink.events[0].fields == [.cluster("demo"), .node(1), .group(2), .term(3), .index(10)])
+        #expect(sink.events[0].fields == [.cluster("demo"), .node(1), .peer(2), .term(3), .index(10)])
         #expect(sink.events[1].fields == [.cluster("demo"), .node(1), .term(1)])
     }
 

@@ -42,7 +42,7 @@ struct ConfusedSenderTests {
             .adopt(Adopt(cluster: .other)),
             .outdatedIncarnation(OutdatedIncarnation(highest: Incarnation(maximumWireValue - 1))),
         ]
-        sendRaw(messages.map { Envelope(group: .first, from: sender, to: node.member, message: $0) }, by: peer)
+        sendRaw(messages.map { Envelope(from: sender, to: node.member, message: $0) }, by: peer)
         // The only entry, which has 32 + 8 bytes, gets a later format version.
         let (head, entries) = MessageCodec.encode(Samples.entries(from: sender, to: node.member, sequence: 1, size: 8))
         var body = head + entries.withUnsafeBytes { [UInt8]($0) }

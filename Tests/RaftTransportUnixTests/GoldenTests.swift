@@ -114,7 +114,7 @@ struct GoldenTests {
 
     @Test("Envelopes", arguments: samples)
     func envelopes(sample: Sample) throws {
-        let envelope = Envelope(group: GroupID(rawValue: 7), from: Self.from, to: Self.to, message: sample.message)
+        let envelope = Envelope(from: Self.from, to: Self.to, message: sample.message)
         var buffer = ByteBuffer()
         FrameEncoder.append(envelope, to: &buffer)
         let golden = Array(buffer.readableBytesView)
@@ -125,12 +125,18 @@ struct GoldenTests {
         #expect(decoded == envelope)
     }
 
+    @Test("An envelope of another Raft group is refused")
+    func otherGroup() throws {
+        var bytes = MessageCodec.encode(Envelope(from: Self.from, to: Self.to, message: Self.samples[0].message)).0
+        bytes[0] = 2
+        #expect(throws: WireError.outOfBounds(0)) { try bytes.withUnsafeBytes { try MessageCodec.decode($0) } }
+    }
+
     @Test("A frame has the bytes of the encoded envelope, with and without a trace", arguments: samples)
     func sameBytes(sample: Sample) throws {
         let trace = try #require(TraceContext(traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"))
         for trace in [nil, trace] {
-            let envelope = Envelope(
-                group: GroupID(rawValue: 7), from: Self.from, to: Self.to, message: sample.message, trace: trace)
+            let envelope = Envelope(from: Self.from, to: Self.to, message: sample.message, trace: trace)
             let (head, entries) = MessageCodec.encode(envelope)
             var expected = ByteBuffer()
             FrameEncoder.append(.envelope, head + entries.withUnsafeBytes { [UInt8]($0) }, to: &expected)
@@ -157,8 +163,7 @@ struct GoldenTests {
             configuration: LoggedMembership(id: position, membership: membership), size: 1 << 20)
         let message = InstallSnapshot(
             term: 2, stream: 1, snapshot: snapshot, offset: 0, bytes: [UInt8](repeating: 1, count: 100_000))
-        let envelope = Envelope(
-            group: GroupID(rawValue: 7), from: Self.from, to: Self.to, message: .installSnapshot(message))
+        let envelope = Envelope(from: Self.from, to: Self.to, message: .installSnapshot(message))
         var buffer = ByteBuffer()
         FrameEncoder.append(envelope, to: &buffer)
         #expect(FrameEncoder.estimatedSize(of: envelope) >= buffer.readableBytes)
@@ -172,7 +177,6 @@ struct GoldenTests {
         let hello = Hello(
             identity: NodeIdentity(
                 clusterName: "demo", cluster: name == "hello" ? .sample : nil, member: Self.from,
-                groups: [GroupID(rawValue: 0), GroupID(rawValue: 7)],
                 clientAddresses: ["unix:/run/raftd/1.client.sock", "tcp:[::1]:7201"]),
             expected: 2,
             processRun: ProcessRun(startCounter: 6, nonce: 0x0F1E_2D3C_4B5A_6978, term: 11, versions: Self.versions))

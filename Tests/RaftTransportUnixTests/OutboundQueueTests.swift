@@ -15,7 +15,7 @@ struct OutboundQueueTests {
 
     private func envelope(_ entries: EntryBatch) -> Envelope {
         Envelope(
-            group: .first, from: Member(id: 1, incarnation: 1), to: Member(id: 2, incarnation: 1),
+            from: Member(id: 1, incarnation: 1), to: Member(id: 2, incarnation: 1),
             message: .appendEntries(
                 AppendEntries(
                     term: 1, stream: 1, sequence: 1, previous: LogID(term: 1, index: entries.firstIndex.previous),

@@ -102,7 +102,7 @@ for field in MESSAGE MESSAGE_ID PRIORITY SYSLOG_IDENTIFIER CODE_FILE RAFT_CLUSTE
 done
 id=$(grep -oE '"MESSAGE_ID" ?: ?"[0-9a-f]{32}"' <<<"$record" | grep -oE '[0-9a-f]{32}')
 check "the record can be found by its MESSAGE_ID" has_record "MESSAGE_ID=${id:-none}"
-check "the catalogue explains the record" grep -q 'The group accepts writes again' \
+check "the catalogue explains the record" grep -q 'The cluster accepts writes again' \
     <(journalctl --quiet --no-pager --catalog "MESSAGE_ID=${id:-none}")
 
 start_load 1 3

@@ -50,7 +50,7 @@ extension Raft {
         guard let store = host.storage.snapshots else {
             throw StorageError(.missing, "this storage does not support snapshots")
         }
-        return try store.open(snapshot, of: .first)
+        return try store.open(snapshot)
     }
 
     /// Reports that the body of a snapshot cannot be read, so that the node replaces it (rule D3).

@@ -45,7 +45,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         var versions = release.versions
         versions.machine = opened.usableVersion ?? versions.machine
         var engine = RaftEngine(
-            options: startup.options, group: .first, hardState: opened.hardState, recovered: recovered,
+            options: startup.options, hardState: opened.hardState, recovered: recovered,
             versions: versions, seed: environment.random())
         engine.times.log.stampsAll = release.usesTime
         engine.snapshots.isStored = opened.store != nil

@@ -121,7 +121,7 @@ extension Applier {
         let before = search.found
         let end = state.orderedThrough.next
         // Entries that cannot be read were replaced by a snapshot, which is restored next.
-        while search.next < end, let batch = try? storage.entries(of: group, in: search.next..<end, maxBytes: 1 << 20),
+        while search.next < end, let batch = try? storage.entries(in: search.next..<end, maxBytes: 1 << 20),
             !batch.isEmpty
         {
             search.pass(batch, with: own)

@@ -22,7 +22,6 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     private let serialQueue: any SerialQueue
     let isInline: Bool
     let storage: any LogStorage
-    let group: GroupID
     let options: EngineOptions
     let clock: @Sendable () -> UInt64
     let tracer: RaftTracer
@@ -67,7 +66,6 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         serialQueue = context.queue
         isInline = context.isInline
         storage = context.storage
-        group = context.group
         options = context.options
         clock = context.clock
         tracer = context.tracer
@@ -353,7 +351,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         dropPassed(&waiters)
         do {
             try stored?.confirm(state.replicated.last, reaching: index) {
-                try storage.entries(of: group, in: state.applied..<state.applied.next, maxBytes: 1).term(at: 0)
+                try storage.entries(in: state.applied..<state.applied.next, maxBytes: 1).term(at: 0)
             }
             while state.applied < index {
                 if state.budget.isUsedUp {
@@ -368,8 +366,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
                     batch = next
                     cached.removeFirst()
                 } else {
-                    batch = try storage.entries(
-                        of: group, in: state.applied.next..<index.next, maxBytes: 1 << 20)
+                    batch = try storage.entries(in: state.applied.next..<index.next, maxBytes: 1 << 20)
                 }
                 if let stored {
                     do { try applyAndCommit(batch, &waiters, to: stored) } catch let error as PostponedBatch {

@@ -7,7 +7,6 @@ struct ApplierContext {
     /// Whether that is the driver's queue.
     var isInline = false
     var storage: any LogStorage
-    var group = GroupID.first
     var options = EngineOptions()
     /// This node's clock. The results of commands must not depend on it, except in tests that break this rule on
     /// purpose.

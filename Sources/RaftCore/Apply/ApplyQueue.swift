@@ -63,7 +63,7 @@ final class ApplyQueue {
         passedThrough = engine.log.base.index
         let context = ApplierContext(
             queue: ownQueue ?? environment.driverQueue, isInline: ownQueue == nil, storage: host.storage.log,
-            group: engine.group, options: engine.options, clock: environment.readClock, tracer: tracer,
+            options: engine.options, clock: environment.readClock, tracer: tracer,
             report: { mailbox.post($0) })
         applier = Applier(
             machine, stored: stored, applied: engine.appliedIndex, in: context,

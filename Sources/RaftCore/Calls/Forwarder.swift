@@ -129,7 +129,7 @@ struct Forwarder {
         // Lost commands were counted when they were appended.
         observer.forwarded(waiting.count { $0.serial > max(sentThrough, lostThrough) })
         sentThrough = max(sentThrough, sent)
-        return Envelope(group: engine.group, from: engine.member, to: leader, message: .forwardedCommands(message))
+        return Envelope(from: engine.member, to: leader, message: .forwardedCommands(message))
     }
 
     // MARK: Errors

@@ -54,7 +54,7 @@ package final class Driver: Job, @unchecked Sendable {
         mailbox = host.mailbox
         observer = Observer(engine, on: host, library: MachineRelease(of: machine).library, tracer: tracer)
         applyQueue = ApplyQueue(machine, engine, on: host, crashes: crashes, store: store, tracer: tracer)
-        snapshots = SnapshotService(of: engine.group, on: host, applyQueue)
+        snapshots = SnapshotService(on: host, applyQueue)
         calls = PendingCalls(engine.options, on: host, applyQueue, store: store, observer: observer)
         now = host.environment.now()
         alarm = Alarm(on: host.environment.driverQueue) { [mailbox] in mailbox.post(.alarm) }

@@ -30,7 +30,7 @@ package struct EngineLog: Hashable, Sendable {
     /// Damaged entries behind the log. They do not count until a leader has sent them again (rule D3).
     package private(set) var damage: DamagedTail?
 
-    init(_ recovered: RecoveredGroup) {
+    init(_ recovered: RecoveredLog) {
         terms = recovered.terms
         copy = recovered.snapshot?.copy ?? recovered.copy
         damage = recovered.damage

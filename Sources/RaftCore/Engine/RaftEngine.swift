@@ -21,7 +21,6 @@ package enum EngineRole: String, Hashable, Sendable {
 /// | `Faults` | full or hanging disks, damaged logs, a halted state machine, wrong messages, lost data |
 package struct RaftEngine: Hashable, Sendable {
     package let options: EngineOptions
-    package let group: GroupID
 
     // Persistent state (figure 2). It changes in memory when its write is submitted (rule V1).
     package internal(set) var hard: HardState
@@ -71,11 +70,10 @@ package struct RaftEngine: Hashable, Sendable {
     ///   - recovered: The data that storage has recovered.
     ///   - versions: The versions that this release knows.
     package init(
-        options: EngineOptions, group: GroupID, hardState: HardState, recovered: RecoveredGroup,
+        options: EngineOptions, hardState: HardState, recovered: RecoveredLog,
         versions: Versions = .first, seed: UInt64
     ) {
         self.options = options
-        self.group = group
         knownPeers = KnownPeers(ownVersions: versions)
         hard = hardState
         log = EngineLog(recovered)
@@ -314,13 +312,13 @@ package struct RaftEngine: Hashable, Sendable {
         times.writes.append(Times.Write(id: id, submitted: now))
         effects.writes.append(
             StorageBatch(
-                group: group, truncateAfter: truncateAfter, repairs: repairs, entries: entries, snapshot: snapshot,
+                truncateAfter: truncateAfter, repairs: repairs, entries: entries, snapshot: snapshot,
                 purgeThrough: purgeThrough, hardState: hard))
         effects.writeIDs.append(id)
         return id
     }
 
     mutating func send(_ message: consuming Message, to peer: Member) {
-        effects.messages.append(Envelope(group: group, from: member, to: peer, message: message))
+        effects.messages.append(Envelope(from: member, to: peer, message: message))
     }
 }

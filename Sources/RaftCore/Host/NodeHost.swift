@@ -41,14 +41,14 @@ package final class NodeHost: @unchecked Sendable {
                 startCounter: engine.hard.startCounter, nonce: environment.random(), term: engine.term,
                 versions: engine.knownVersions))
         self.storage = StorageAccess(
-            storage, on: storageQueue, environment, group: engine.group, options: startup.options, pulse: pulse,
+            storage, on: storageQueue, environment, options: startup.options, pulse: pulse,
             report: { mailbox.post($0) })
     }
 
     /// Returns the identity with which the transport greets other nodes.
     func identity(_ engine: RaftEngine) -> NodeIdentity {
         NodeIdentity(
-            clusterName: clusterName, cluster: engine.hard.cluster, member: engine.member, groups: [engine.group],
+            clusterName: clusterName, cluster: engine.hard.cluster, member: engine.member,
             clientAddresses: directory.ownClientAddresses)
     }
 
@@ -100,8 +100,7 @@ package final class NodeHost: @unchecked Sendable {
         case .report(let bytes, let receivers):
             for id in receivers where !engine.hasFailed {
                 let receiver = Member(id: id, incarnation: .unknown)
-                transport.send(
-                    Envelope(group: engine.group, from: engine.member, to: receiver, message: .report(bytes)))
+                transport.send(Envelope(from: engine.member, to: receiver, message: .report(bytes)))
             }
         }
         return nil
@@ -166,7 +165,7 @@ package final class NodeHost: @unchecked Sendable {
         // The other members accept the node after its next start, with a new incarnation. Two nodes may run on copies
         // of this data. Their nonces differ, and so do their next incarnations.
         let incarnation = engine.member.incarnation.next(random: runs.own.nonce)
-        storage.writeLast(incarnation, of: engine.group, recovered: greetings.recoveredHardState)
+        storage.writeLast(incarnation, recovered: greetings.recoveredHardState)
         throw NodeFailure(
             "node \(peer) refuses this node: “\(reason)”; \(NodeMark.consequence); after a restart, it joins as a "
                 + "learner with incarnation \(incarnation)",

@@ -21,7 +21,7 @@ final class StorageAccess: @unchecked Sendable {
     @exclusivity(unchecked) private(set) var nextWatch: Instant
 
     init(
-        _ log: any LogStorage, on serialQueue: any SerialQueue, _ environment: any RuntimeEnvironment, group: GroupID,
+        _ log: any LogStorage, on serialQueue: any SerialQueue, _ environment: any RuntimeEnvironment,
         options: EngineOptions, pulse: LivenessCounters, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.log = log
@@ -29,10 +29,10 @@ final class StorageAccess: @unchecked Sendable {
         isInline = log.commitsInstantly
         heartbeat = ClosureJob { pulse.wrote() }
         writer = StorageWriter(
-            storage: log, serialQueue: serialQueue, group: group, options: options, pulse: pulse,
+            storage: log, serialQueue: serialQueue, options: options, pulse: pulse,
             clock: { environment.now() }, report: report)
         let isWatched = log.place != nil || log is MarkedStorage
-        watch = isWatched ? StorageWatch(log, environment, group: group, report: report) : nil
+        watch = isWatched ? StorageWatch(log, environment, report: report) : nil
         nextWatch = isWatched ? .origin : .distantFuture
     }
 
@@ -52,13 +52,13 @@ final class StorageAccess: @unchecked Sendable {
     /// Writes a new identity of this node, after all writes of the former one. It continues from the hard state on
     /// disk, so writes that have not reached the disk are dropped.
     /// - Parameter recovered: The hard state that was on disk at the start.
-    func writeLast(_ incarnation: Incarnation, of group: GroupID, recovered: HardState) {
+    func writeLast(_ incarnation: Incarnation, recovered: HardState) {
         let job = ClosureJob { [self] in
             var hard = (isInline ? sequence.hardState : writer.hardState) ?? recovered
             hard.beginNewIncarnation(as: incarnation)
             (log as? MarkedStorage)?.suspend()
             // If this write fails, other members refuse the node again after its next start.
-            try? log.commit([StorageBatch(group: group, hardState: hard)])
+            try? log.commit([StorageBatch(hardState: hard)])
         }
         if isInline { job.run() } else { serialQueue.schedule(job) }
     }

@@ -16,20 +16,15 @@ final class StorageWatch: Job {
     private let place: StoragePlace?
     private let marked: MarkedStorage?
     private let snapshots: (any SnapshotStore)?
-    private let group: GroupID
     private let newest = Mutex<SnapshotID?>(nil)
     private let serialQueue: any SerialQueue
     private let report: @Sendable (Mail) -> Void
     private let isUnderWay = Atomic(false)
 
-    init(
-        _ storage: any LogStorage, _ environment: any RuntimeEnvironment, group: GroupID,
-        report: @escaping @Sendable (Mail) -> Void
-    ) {
+    init(_ storage: any LogStorage, _ environment: any RuntimeEnvironment, report: @escaping @Sendable (Mail) -> Void) {
         place = storage.place
         marked = storage as? MarkedStorage
         snapshots = place == nil ? nil : storage.snapshots
-        self.group = group
         serialQueue = environment.makeQueue(for: .mark)
         self.report = report
     }
@@ -59,7 +54,7 @@ final class StorageWatch: Job {
     private func checkSnapshot() {
         guard let id = newest.withLock({ $0 }) else { return }
         do {
-            _ = try snapshots?.open(id, of: group)
+            _ = try snapshots?.open(id)
         } catch let error as StorageError where error.code == .missing || error.code == .damaged {
             report(.input(.snapshotDamaged(id, "\(error)")))
         } catch {

@@ -22,7 +22,6 @@ final class StorageWriter: Job {
 
     private let storage: any LogStorage
     private let serialQueue: any SerialQueue
-    private let group: GroupID
     private let options: EngineOptions
     private let pulse: LivenessCounters
     private let clock: @Sendable () -> Instant
@@ -34,13 +33,12 @@ final class StorageWriter: Job {
     private let measured = Mutex(RaftHistogram.durations)
 
     init(
-        storage: any LogStorage, serialQueue: any SerialQueue, group: GroupID, options: EngineOptions,
+        storage: any LogStorage, serialQueue: any SerialQueue, options: EngineOptions,
         pulse: LivenessCounters = LivenessCounters(), clock: @escaping @Sendable () -> Instant,
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.storage = storage
         self.serialQueue = serialQueue
-        self.group = group
         self.options = options
         self.pulse = pulse
         self.clock = clock
@@ -146,7 +144,7 @@ final class StorageWriter: Job {
 
     private func perform(_ read: Read) {
         do {
-            let batch = try storage.entries(of: group, in: read.range, maxBytes: options.maximumRequestBytes)
+            let batch = try storage.entries(in: read.range, maxBytes: options.maximumRequestBytes)
             report(.input(.entriesRead(batch, for: read.peer, stream: read.stream)))
         } catch let error as StorageError where error.code == .missing {
             // A truncation may have overtaken the read.

@@ -1,13 +1,11 @@
 public import RaftMembership
 public import RaftTracing
 
-/// One change of a group's log.
+/// One change of the log.
 ///
 /// A storage makes all parts of a batch durable, or none (rule L7). It applies them in this order: truncation, repairs,
 /// entries, snapshot, purge, hard state.
 public struct StorageBatch: Hashable, Sendable {
-    /// The group whose log changes.
-    public var group: GroupID
     /// The last entry to keep. All later entries are removed.
     public var truncateAfter: LogIndex?
     /// Entries that replace damaged ones at the same indices (rule D3). All other entries stay. If the batch also
@@ -15,20 +13,19 @@ public struct StorageBatch: Hashable, Sendable {
     public var repairs: EntryBatch
     /// Entries to append. The first one follows the last entry that is left after the truncation.
     public var entries: EntryBatch
-    /// The group's new snapshot. Its body is already complete. Never older than the present snapshot.
+    /// The new snapshot. Its body is already complete. Never older than the present snapshot.
     public var snapshot: Snapshot?
     /// The new base of the log: entries up to and including this position are removed. A position past the end leaves
     /// an empty log. If the entry at this position is damaged, its term may differ.
     public var purgeThrough: LogID?
-    /// The group's new hard state.
+    /// The new hard state.
     public var hardState: HardState?
     private let placement = FixedPlacement()
 
     public init(
-        group: GroupID, truncateAfter: LogIndex? = nil, repairs: EntryBatch = .empty, entries: EntryBatch = .empty,
+        truncateAfter: LogIndex? = nil, repairs: EntryBatch = .empty, entries: EntryBatch = .empty,
         snapshot: Snapshot? = nil, purgeThrough: LogID? = nil, hardState: HardState? = nil
     ) {
-        self.group = group
         self.truncateAfter = truncateAfter
         self.repairs = repairs
         self.entries = entries
@@ -38,9 +35,9 @@ public struct StorageBatch: Hashable, Sendable {
     }
 }
 
-/// The state of a group that a storage finds at start. ``LogRecovery`` builds it from the entries.
-public struct RecoveredGroup: Hashable, Sendable {
-    /// The last hard state; nil if this group was never written.
+/// The log, the hard state and the snapshot that a storage finds at start. ``LogRecovery`` builds it.
+public struct RecoveredLog: Hashable, Sendable {
+    /// The last hard state; nil if none was ever written.
     public package(set) var hardState: HardState?
     /// The terms and bounds of the log, up to the first damaged entry.
     package var terms: TermRuns
@@ -107,13 +104,12 @@ public protocol LogStorage: AnyObject, Sendable {
     /// Whether `commit` returns at once, so that it may run on the driver's own queue. Default: false.
     var commitsInstantly: Bool { get }
 
-    /// Reads the durable state of `group` and verifies the checksum of every entry (rule D3). A storage that can still
+    /// Reads the durable state and verifies the checksum of every entry (rule D3). A storage that can still
     /// find the borders of the entries passes damaged ones to ``LogRecovery`` too, and a leader sends them again.
     /// - Throws: `StorageError`; code `damaged` for data that no leader can send again, such as the hard state.
-    func recover(_ group: GroupID) throws -> RecoveredGroup
+    func recover() throws -> RecoveredLog
 
     /// Applies `batches` in order, in one transaction that is durable when this function returns (rules D1, L7).
-    /// Batches of several groups may come together.
     /// - Throws: `StorageError`. After an error nothing of the batches may count as written.
     ///
     ///   Code `full` means that the disk had no room for entries and that nothing was changed: a later commit may
@@ -130,10 +126,10 @@ public protocol LogStorage: AnyObject, Sendable {
     /// - Throws: `StorageError`; the framework then stops using the storage.
     func hasRoom(forEntries bytes: Int) throws -> Bool
 
-    /// Returns entries of `group` from `range.lowerBound` on: at least one, none at or above `range.upperBound`, and no
+    /// Returns entries from `range.lowerBound` on: at least one, none at or above `range.upperBound`, and no
     /// more than `maxBytes` unless the first one alone is larger. Returns only entries whose `commit` has returned.
     /// - Throws: `StorageError` code `missing` if the log does not contain the first index (rule L4).
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch
 
     /// Closes all files. Not called while another call runs.
     func close()
@@ -261,7 +257,7 @@ public struct StorageContext: Sendable {
     /// The log must not grow into the room that ``DiskSpace/reserve(atMost:)`` returns for it (rule D15).
     public var stateReserve = 0
     /// Whether the data is opened to begin a new cluster (rule Q1). A storage may then return less than it has
-    /// acknowledged, with `RecoveredGroup.lostCommits`. Without a commit, the next start must still find that damage.
+    /// acknowledged, with `RecoveredLog.lostCommits`. Without a commit, the next start must still find that damage.
     package var isSalvaging = false
 
     public init(
@@ -275,7 +271,7 @@ public struct StorageContext: Sendable {
     }
 }
 
-/// The bounds of a group's log, used to decide whether a storage must refuse a batch.
+/// The bounds of the log, used to decide whether a storage must refuse a batch.
 ///
 /// If one batch of a commit does not fit, nothing of the commit may be written. A storage therefore applies all batches
 /// to a copy of the bounds before it writes the first one.
@@ -284,7 +280,7 @@ public struct LogBounds: Hashable, Sendable {
     public private(set) var base: LogIndex
     /// The index of the last entry; the base when the log is empty.
     public private(set) var last: LogIndex
-    /// The position of the group's snapshot.
+    /// The position of the snapshot.
     public private(set) var snapshot: LogID?
 
     public init(base: LogIndex = .zero, last: LogIndex = .zero, snapshot: LogID? = nil) {
@@ -297,7 +293,7 @@ public struct LogBounds: Hashable, Sendable {
     /// - Throws: `StorageError` code `misuse` if the batch does not fit.
     public mutating func apply(_ batch: StorageBatch) throws(StorageError) {
         func misuse(_ what: String) -> StorageError {
-            StorageError(.misuse, "log of group \(batch.group), entries \(base.next) to \(last): \(what)")
+            StorageError(.misuse, "log entries \(base.next) to \(last): \(what)")
         }
         if let index = batch.truncateAfter {
             guard index >= base else { throw misuse("it cannot be truncated after \(index)") }

@@ -3,8 +3,8 @@ import RaftMembership
 /// A store for the bodies of snapshots, separate from the log.
 ///
 /// `StorageProvider.durable(in:)` keeps them in files. An implementation is plain synchronous code that may block as
-/// long as a disk does; the framework calls it on separate queues. For each group at most one body is written by this
-/// node and at most one is received at a time. Several threads may read bodies meanwhile.
+/// long as a disk does; the framework calls it on separate queues. At most one body is written by this node, and at
+/// most one is received, at a time. Several threads may read bodies meanwhile.
 ///
 /// A body becomes valid when a commit names it (`StorageBatch.snapshot`). After a crash before that commit it is
 /// worthless, unless it was being received: then the transfer continues where it stopped. After that commit, remove the
@@ -12,16 +12,16 @@ import RaftMembership
 package protocol SnapshotStore: AnyObject, Sendable {
     /// Starts the body of a snapshot that this node takes. Removes the rest of an earlier attempt.
     /// - Throws: `StorageError`.
-    func create(for group: GroupID) throws -> any SnapshotWriter
+    func create() throws -> any SnapshotWriter
 
     /// Starts or continues the body of `snapshot`, which another node sends. Removes the received part of any other
     /// snapshot (rule S1).
     /// - Throws: `StorageError`.
-    func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter
+    func resume(_ snapshot: Snapshot) throws -> any SnapshotWriter
 
     /// Opens a finished body. It stays readable when a newer one replaces it.
     /// - Throws: `StorageError` code `missing` if there is no such body.
-    func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader
+    func open(_ snapshot: SnapshotID) throws -> any SnapshotReader
 }
 
 /// The body of a snapshot while it is written. Used by one thread at a time. Closes its file when it is deallocated.

@@ -36,12 +36,12 @@ extension [StorageBatch] {
     }
 }
 
-/// Format: group (4 bytes), truncation (8, the largest number for none), term and index of the purge (8, 8, zeros for
-/// none); hard state and snapshot, each after its length (4), which is 0 for none; repairs and entries, each after its
-/// first index (8), count (4) and length (4).
+/// Format: `groupNumber` (4 bytes), truncation (8, the largest number for none), term and index of the purge (8, 8,
+/// zeros for none); hard state and snapshot, each after its length (4), which is 0 for none; repairs and entries, each
+/// after its first index (8), count (4) and length (4).
 extension StorageBatch {
     fileprivate func write(to writer: inout ByteWriter) {
-        writer.write(group.rawValue)
+        writer.write(groupNumber)
         writer.write(truncateAfter?.rawValue ?? .max)
         writer.write(purgeThrough?.term.rawValue ?? 0)
         writer.write(purgeThrough?.index.rawValue ?? 0)
@@ -56,7 +56,8 @@ extension StorageBatch {
     }
 
     fileprivate init(from reader: inout ByteReader) throws {
-        self.init(group: GroupID(rawValue: try reader.read()))
+        self.init()
+        try reader.readGroupNumber()
         let cut: UInt64 = try reader.read()
         if cut != .max { truncateAfter = LogIndex(cut) }
         let purge = LogID(term: Term(try reader.readBounded()), index: LogIndex(try reader.readBounded()))

@@ -9,20 +9,14 @@ package struct NodeIdentity: Hashable, Sendable {
     /// connections carry formation messages only (rule M9).
     package var cluster: ClusterID?
     package var member: Member
-    /// The groups that this node runs.
-    package var groups: [GroupID]
     /// The addresses at which clients reach this node. Peers pass them on to their own clients, which then find the
     /// leader.
     package var clientAddresses: [String]
 
-    package init(
-        clusterName: String, cluster: ClusterID? = nil, member: Member, groups: [GroupID] = [.first],
-        clientAddresses: [String] = []
-    ) {
+    package init(clusterName: String, cluster: ClusterID? = nil, member: Member, clientAddresses: [String] = []) {
         self.clusterName = clusterName
         self.cluster = cluster
         self.member = member
-        self.groups = groups
         self.clientAddresses = clientAddresses
     }
 }

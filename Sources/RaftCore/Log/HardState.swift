@@ -1,18 +1,5 @@
 public import RaftMembership
 
-/// The id of a Raft group on a node. A node runs only group 1; all formats contain the id.
-public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable {
-    public let rawValue: UInt32
-    @inlinable public init(rawValue: UInt32) { self.rawValue = rawValue }
-    /// The only group that a node runs.
-    public static let first = GroupID(rawValue: 1)
-    @inlinable public static func < (lhs: GroupID, rhs: GroupID) -> Bool { lhs.rawValue < rhs.rawValue }
-}
-
-extension GroupID: CustomStringConvertible {
-    public var description: String { String(rawValue) }
-}
-
 /// The state that a node must never lose (figure 2, "persistent state on all servers"), and its identity.
 ///
 /// A storage keeps the bytes of ``encoded()``, because not all of the state is public.

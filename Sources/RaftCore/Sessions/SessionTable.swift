@@ -1,6 +1,6 @@
 package import RaftMembership
 
-/// All client sessions of a group (D§6.3, rule W4). They are part of the replicated state, like the state machine.
+/// All client sessions of a cluster (D§6.3, rule W4). They are part of the replicated state, like the state machine.
 ///
 /// The table changes only through log entries, so that it is the same on every node at the same index. Sessions are
 /// linked in the order of their last use, which is also the order in which they expire. The cost of a change does not

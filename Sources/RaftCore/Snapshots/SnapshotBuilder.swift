@@ -7,7 +7,6 @@ import Synchronization
 /// (rule S7). It does one job at a time.
 final class SnapshotBuilder: Sendable {
     private let store: any SnapshotStore
-    private let group: GroupID
     private let serialQueue: any SerialQueue
     private let pulse: LivenessCounters
     private let pace: SnapshotPace
@@ -15,11 +14,10 @@ final class SnapshotBuilder: Sendable {
     private let isCancelled = Atomic(false)
 
     init(
-        store: any SnapshotStore, group: GroupID, serialQueue: any SerialQueue, pulse: LivenessCounters,
+        store: any SnapshotStore, serialQueue: any SerialQueue, pulse: LivenessCounters,
         pace: SnapshotPace, report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
-        self.group = group
         self.serialQueue = serialQueue
         self.pulse = pulse
         self.pace = pace
@@ -63,7 +61,7 @@ final class SnapshotBuilder: Sendable {
             ClosureJob { [self] in
                 var writer: (any SnapshotWriter)?
                 do {
-                    let created = try store.create(for: group)
+                    let created = try store.create()
                     writer = created
                     report(.input(.snapshotTaken(order, .taken(try body(created)))))
                 } catch {
@@ -79,7 +77,7 @@ final class SnapshotBuilder: Sendable {
         serialQueue.schedule(
             ClosureJob { [self] in
                 do {
-                    try snapshot.verify(try store.open(snapshot.id, of: group)) {
+                    try snapshot.verify(try store.open(snapshot.id)) {
                         if isCancelled.load(ordering: .relaxed) { throw CancellationError() }
                     }
                 } catch {

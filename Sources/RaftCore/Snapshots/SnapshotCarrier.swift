@@ -45,7 +45,6 @@ final class SnapshotCarrier: Job {
     private static let maximumBodies = 8
 
     private let store: any SnapshotStore
-    private let group: GroupID
     private let serialQueue: any SerialQueue
     private let pace: SnapshotPace
     private let report: @Sendable (Mail) -> Void
@@ -53,11 +52,10 @@ final class SnapshotCarrier: Job {
     private let state = Mutex(State())
 
     init(
-        store: any SnapshotStore, group: GroupID, serialQueue: any SerialQueue, pace: SnapshotPace,
+        store: any SnapshotStore, serialQueue: any SerialQueue, pace: SnapshotPace,
         report: @escaping @Sendable (Mail) -> Void
     ) {
         self.store = store
-        self.group = group
         self.serialQueue = serialQueue
         self.pace = pace
         self.report = report
@@ -136,7 +134,7 @@ final class SnapshotCarrier: Job {
 
     private func takeBody(of id: SnapshotID, _ state: inout State) throws -> Body {
         if let at = state.bodies.firstIndex(where: { $0.id == id }) { return state.bodies.remove(at: at) }
-        state.keep(id, try store.open(id, of: group))
+        state.keep(id, try store.open(id))
         return state.bodies.removeLast()
     }
 
@@ -146,7 +144,7 @@ final class SnapshotCarrier: Job {
         // An empty piece offers the snapshot. Bytes that are already here are not sent again (rule S6).
         if bytes.isEmpty, state.writer?.id != snapshot.id {
             state.writer = nil
-            let writer = try store.resume(snapshot, for: group)
+            let writer = try store.resume(snapshot)
             state.writer = (snapshot.id, writer, writer.size == 0 ? 0 : nil)
         }
         // Ignore a piece of a transfer that was cancelled.
@@ -167,7 +165,7 @@ final class SnapshotCarrier: Job {
         let checksum = state.writer?.checksum
         try writer.finish(as: snapshot)
         state.writer = nil
-        if checksum != snapshot.checksum { try snapshot.verify(try store.open(snapshot.id, of: group)) }
+        if checksum != snapshot.checksum { try snapshot.verify(try store.open(snapshot.id)) }
         report(.input(.snapshotReceived(snapshot.id, written: snapshot.size, isWhole: true)))
     }
 }

@@ -9,7 +9,6 @@ import Synchronization
 final class SnapshotService {
     private let host: NodeHost
     private let applyQueue: ApplyQueue
-    private let group: GroupID
     /// The store of the bodies; nil if the storage does not support snapshots.
     private let store: (any SnapshotStore)?
     /// The queues that were created. They stop with the node.
@@ -19,20 +18,19 @@ final class SnapshotService {
     private let pace = SnapshotPace()
     // Each worker is created on first use.
     private lazy var builder = store.map { [mailbox = host.mailbox] store in
-        SnapshotBuilder(store: store, group: group, serialQueue: makeQueue(), pulse: host.pulse, pace: pace) {
+        SnapshotBuilder(store: store, serialQueue: makeQueue(), pulse: host.pulse, pace: pace) {
             mailbox.post($0)
         }
     }
     private lazy var carrier = store.map { [mailbox = host.mailbox] store in
-        SnapshotCarrier(store: store, group: group, serialQueue: makeQueue(), pace: pace) { mailbox.post($0) }
+        SnapshotCarrier(store: store, serialQueue: makeQueue(), pace: pace) { mailbox.post($0) }
     }
 
     private static let noStore = "this storage does not support snapshots"
 
-    init(of group: GroupID, on host: NodeHost, _ applyQueue: ApplyQueue) {
+    init(on host: NodeHost, _ applyQueue: ApplyQueue) {
         self.host = host
         self.applyQueue = applyQueue
-        self.group = group
         store = host.storage.snapshots
     }
 
@@ -86,7 +84,7 @@ final class SnapshotService {
         }
         do {
             // Open the snapshot now, before a newer one can replace it.
-            let reader = try store.open(snapshot.id, of: group)
+            let reader = try store.open(snapshot.id)
             applyQueue.submit(.restore(snapshot) { builder.restore(snapshot, from: reader, $0) }, &engine)
         } catch {
             throw .notRestored(snapshot, error)
@@ -106,7 +104,7 @@ final class SnapshotService {
     func open(_ id: SnapshotID) {
         guard let carrier else { return }
         if !sent.contains(id) { sent.append(id) }
-        if let reader = try? store?.open(id, of: group) { carrier.submit(.keep(id, reader)) }
+        if let reader = try? store?.open(id) { carrier.submit(.keep(id, reader)) }
     }
 
     func carry(_ order: SnapshotCarrier.Order) {

@@ -29,7 +29,7 @@ package final class ClusterRecovery {
 
     package let node: NodeID
     /// The verified data of the node, up to the first damaged entry if there is one.
-    package let found: RecoveredGroup
+    package let found: RecoveredLog
     /// The difference between the data and the node's mark (rule M10); nil if there is none.
     package let amnesia: StorageError?
     let storage: any LogStorage
@@ -46,7 +46,7 @@ package final class ClusterRecovery {
         context.isSalvaging = true
         storage = try provider.open(context)
         do {
-            found = try storage.recover(.first)
+            found = try storage.recover()
             (amnesia, marked) = try Self.amnesia(found, of: node, mark, data: storage.place?.path)
         } catch {
             storage.close()
@@ -55,7 +55,7 @@ package final class ClusterRecovery {
     }
 
     private static func amnesia(
-        _ found: RecoveredGroup, of node: NodeID, _ store: (any MarkStore)?, data: String?
+        _ found: RecoveredLog, of node: NodeID, _ store: (any MarkStore)?, data: String?
     ) throws -> (StorageError?, Incarnation) {
         do {
             guard let store, let mark = try store.read() else { return (nil, .unknown) }
@@ -208,7 +208,7 @@ package final class ClusterRecovery {
         let hard = HardState(
             cluster: whole.cluster, member: whole.configuration.membership.members[0].member,
             startCounter: found.hardState?.startCounter ?? 0, term: last.term, commitHint: last.index)
-        let batch = StorageBatch(group: .first, snapshot: whole, purgeThrough: last, hardState: hard)
+        let batch = StorageBatch(snapshot: whole, purgeThrough: last, hardState: hard)
         try storage.commit([batch])
         do {
             try mark?.write(NodeMark(hard, last: last))
@@ -221,7 +221,7 @@ package final class ClusterRecovery {
 
     /// Writes a body that no commit names yet.
     private func write(_ view: any SnapshotView, _ sessions: SessionTable, as snapshot: Snapshot) throws -> Snapshot {
-        guard let writer = try storage.snapshots?.create(for: .first) else {
+        guard let writer = try storage.snapshots?.create() else {
             throw StorageError(.misuse, "this storage does not support snapshots, and a new cluster begins with one")
         }
         do {
@@ -279,7 +279,7 @@ package final class ClusterRecovery {
     /// Opens and verifies the body of the node's snapshot, for a state that cannot be computed without it.
     private func body(of snapshot: Snapshot) throws -> any SnapshotReader {
         do {
-            guard let reader = try storage.snapshots?.open(snapshot.id, of: .first) else { throw snapshot.damaged }
+            guard let reader = try storage.snapshots?.open(snapshot.id) else { throw snapshot.damaged }
             try snapshot.verify(reader)
             return reader
         } catch let error as StorageError {

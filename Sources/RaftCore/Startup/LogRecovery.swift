@@ -88,13 +88,13 @@ public struct LogRecovery: Sendable {
         throw StorageError(.damaged, "\(firstFault ?? "damage"), and too many other entries are damaged too")
     }
 
-    /// Ends the recovery and returns the group.
+    /// Ends the recovery and returns what it found.
     /// - Parameter last: The end of the log, if the storage knows it independently of the entries. Missing entries up
     ///   to there count as damaged, and the last term is known even if its entry cannot be read.
     /// - Throws: `StorageError` code `damaged` if the entries end elsewhere.
     public func finish(
         hardState: HardState?, snapshot: Snapshot? = nil, last: LogID
-    ) throws(StorageError) -> RecoveredGroup {
+    ) throws(StorageError) -> RecoveredLog {
         var whole = self
         if whole.next <= last.index { try whole.visitMissing() }
         let end = whole.damage.map { LogID(term: $0.lastTerm ?? last.term, index: $0.lastIndex) } ?? terms.last
@@ -105,9 +105,9 @@ public struct LogRecovery: Sendable {
         return whole.finish(hardState: hardState, snapshot: snapshot)
     }
 
-    /// Ends the recovery of a storage that does not record its last entry, and returns the group.
-    public func finish(hardState: HardState?, snapshot: Snapshot? = nil) -> RecoveredGroup {
-        var recovered = RecoveredGroup(
+    /// Ends the recovery of a storage that does not record its last entry, and returns what it found.
+    public func finish(hardState: HardState?, snapshot: Snapshot? = nil) -> RecoveredLog {
+        var recovered = RecoveredLog(
             hardState: hardState, terms: terms, configurations: configurations, snapshot: snapshot)
         recovered.damage = damage
         recovered.fault = firstFault
@@ -119,7 +119,7 @@ public struct LogRecovery: Sendable {
 }
 
 // Decides which part of a damaged log is still valid (rule D3).
-extension RecoveredGroup {
+extension RecoveredLog {
     /// Returns whether the entry at this position exists, is covered by the snapshot, or cannot be read.
     func mayHold(_ id: LogID) -> Bool {
         if id.index <= terms.base.index { return true }
@@ -128,9 +128,9 @@ extension RecoveredGroup {
         return damage.term(at: id.index).map { $0 == id.term } ?? true
     }
 
-    /// Returns the group without damage that the snapshot covers. The log then begins after the snapshot and continues
+    /// Returns a copy without damage that the snapshot covers. The log then begins after the snapshot and continues
     /// to the next damage.
-    func droppingWhatTheSnapshotCovers() -> RecoveredGroup {
+    func droppingWhatTheSnapshotCovers() -> RecoveredLog {
         guard var tail = damage, let covered = snapshot?.last, covered.index >= tail.firstIndex,
             tail.term(at: covered.index) ?? covered.term == covered.term,
             tail.nextTerm(after: covered.index) ?? covered.term >= covered.term
@@ -156,9 +156,9 @@ extension RecoveredGroup {
         return rest
     }
 
-    /// Returns the group with the entries after `proven` moved to the damage. They come after a replaced entry and may
+    /// Returns a copy with the entries after `proven` moved to the damage. They come after a replaced entry and may
     /// have followed a different one, so they still do not count (rule D3).
-    func settingApart(after proven: LogIndex) -> RecoveredGroup {
+    func settingApart(after proven: LogIndex) -> RecoveredLog {
         guard proven > .zero, proven >= terms.base.index, proven < terms.last.index else { return self }
         var rest = self
         rest.terms.truncate(after: proven)
@@ -172,9 +172,9 @@ extension RecoveredGroup {
         return rest
     }
 
-    /// Returns the group without its snapshot, whose body is lost. A log that begins after the snapshot is then invalid
+    /// Returns a copy without its snapshot, whose body is lost. A log that begins after the snapshot is then invalid
     /// too.
-    func losing(_ snapshot: Snapshot, _ reason: String) -> RecoveredGroup {
+    func losing(_ snapshot: Snapshot, _ reason: String) -> RecoveredLog {
         var rest = self
         rest.snapshot = nil
         rest.lostSnapshot = snapshot.last.index

@@ -29,7 +29,6 @@ package final class MarkedStorage: CompleteStorage {
     private let inner: any LogStorage
     private let store: any MarkStore
     private let node: NodeID
-    private let group: GroupID
     private let tracer: RaftTracer
     private let state = Mutex(State())
     /// Changed only while `state` is locked.
@@ -38,15 +37,10 @@ package final class MarkedStorage: CompleteStorage {
     private let writing = Mutex(())
 
     /// Creates a storage that keeps a mark for `inner`.
-    /// - Parameter group: The group whose term, vote and log the mark contains.
-    package init(
-        _ inner: any LogStorage, mark store: any MarkStore, node: NodeID, group: GroupID = .first,
-        tracer: RaftTracer = .silent
-    ) {
+    package init(_ inner: any LogStorage, mark store: any MarkStore, node: NodeID, tracer: RaftTracer = .silent) {
         self.inner = inner
         self.store = store
         self.node = node
-        self.group = group
         self.tracer = tracer
     }
 
@@ -59,12 +53,11 @@ package final class MarkedStorage: CompleteStorage {
     /// Whether the data has something that the mark lacks. Any thread may ask.
     var isStale: Bool { stale.load(ordering: .relaxed) }
 
-    /// Recovers the group and compares it with the mark. If data is missing, the result has an `Amnesia`, and the mark
+    /// Recovers the data and compares it with the mark. If data is missing, the result has an `Amnesia`, and the mark
     /// does not change until `adopt`.
     /// - Throws: `StorageError`, with code `foreign` also for a mark of another node.
-    package func recover(_ group: GroupID) throws -> RecoveredGroup {
-        var recovered = try inner.recover(group)
-        guard group == self.group else { return recovered }
+    package func recover() throws -> RecoveredLog {
+        var recovered = try inner.recover()
         let mark = try readMark()
         let objection = mark?.objection(to: recovered, of: node, location: store.location, data: inner.place?.path)
         if let mark, let error = objection {
@@ -124,7 +117,7 @@ package final class MarkedStorage: CompleteStorage {
     private func lower(beforeCutsIn batches: [StorageBatch]) throws {
         var lowest: LogIndex?
         var isRepaired = false
-        for batch in batches where batch.group == group {
+        for batch in batches {
             guard let cut = batch.truncateAfter else { continue }
             lowest = min(cut, lowest ?? cut)
             // The entry may be different after the repair.
@@ -149,7 +142,7 @@ package final class MarkedStorage: CompleteStorage {
 
     /// Returns the position of the durable entry at `index`, or the position before all entries, which is always valid.
     private func position(at index: LogIndex) -> LogID {
-        guard index > .zero, let entry = try? inner.entries(of: group, in: index..<index.next, maxBytes: 1),
+        guard index > .zero, let entry = try? inner.entries(in: index..<index.next, maxBytes: 1),
             !entry.isEmpty
         else { return .zero }
         return entry.id(at: 0)
@@ -157,7 +150,7 @@ package final class MarkedStorage: CompleteStorage {
 
     private func follow(_ batches: [StorageBatch]) throws {
         let mustRefresh = state.withLock { state in
-            for batch in batches where batch.group == group {
+            for batch in batches {
                 if !batch.entries.isEmpty {
                     state.last = batch.entries.id(at: batch.entries.count - 1)
                 } else if batch.truncateAfter != nil, !batch.repairs.isEmpty {
@@ -220,8 +213,8 @@ package final class MarkedStorage: CompleteStorage {
         return mark == next
     }
 
-    package func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-        try inner.entries(of: group, in: range, maxBytes: maxBytes)
+    package func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try inner.entries(in: range, maxBytes: maxBytes)
     }
 
     package func close() {

@@ -107,7 +107,7 @@ extension NodeMark {
     ///   - location: The location of the mark, for the message.
     ///   - data: The data directory, for the message.
     package func objection(
-        to recovered: RecoveredGroup, of node: NodeID, location: String, data: String? = nil
+        to recovered: RecoveredLog, of node: NodeID, location: String, data: String? = nil
     ) -> StorageError? {
         guard member.id == node else {
             return StorageError(
@@ -141,7 +141,7 @@ extension NodeMark {
         return StorageError(.amnesiac, "\(what): \(Self.consequence); \(way)")
     }
 
-    private func difference(to found: HardState, _ recovered: RecoveredGroup) -> String? {
+    private func difference(to found: HardState, _ recovered: RecoveredLog) -> String? {
         // A later incarnation gets its own mark once it is in a configuration.
         if found.member.incarnation > member.incarnation { return nil }
         guard found.member.incarnation == member.incarnation else {

@@ -26,7 +26,7 @@ package struct NodeStartup: Sendable {
     package struct Opened: Sendable {
         package var storage: any LogStorage
         var hardState: HardState
-        package var recovered: RecoveredGroup
+        package var recovered: RecoveredLog
         var crashes: CrashCounter
         var store: StateStore?
         /// The highest version to which a state on disk can be changed; nil for a state in memory.
@@ -44,7 +44,7 @@ package struct NodeStartup: Sendable {
     }
 
     /// Checks that the recovered parts match. Each can be readable although something is missing (rule D3).
-    private static func checkConsistency(_ recovered: RecoveredGroup) throws {
+    private static func checkConsistency(_ recovered: RecoveredLog) throws {
         let last = recovered.damage?.last ?? recovered.terms.last
         func damaged(_ what: String) -> StorageError {
             StorageError(.damaged, "\(what); \(StorageError.adviceOnDamage)")
@@ -67,8 +67,8 @@ package struct NodeStartup: Sendable {
     /// another one (rule D3).
     /// - Parameter stored: The last entry of a state on disk. A snapshot up to there is not needed, and not read.
     static func checkSnapshot(
-        of recovered: RecoveredGroup, in storage: any LogStorage, stored: LogIndex = .zero, _ progressed: () -> Void
-    ) throws -> RecoveredGroup {
+        of recovered: RecoveredLog, in storage: any LogStorage, stored: LogIndex = .zero, _ progressed: () -> Void
+    ) throws -> RecoveredLog {
         guard let snapshot = recovered.snapshot, let store = storage.snapshots, snapshot.last.index > stored else {
             return recovered
         }
@@ -78,7 +78,7 @@ package struct NodeStartup: Sendable {
                 snapshot, "the database of the state machine \(found), but it had entry \(snapshot.last.index)")
         }
         do {
-            try snapshot.verify(try store.open(snapshot.id, of: .first), progressed: progressed)
+            try snapshot.verify(try store.open(snapshot.id), progressed: progressed)
             return recovered
         } catch let error as StorageError where [.damaged, .missing, .io].contains(error.code) {
             return recovered.losing(snapshot, error.message)
@@ -88,7 +88,7 @@ package struct NodeStartup: Sendable {
     /// Throws if entries are damaged and this node is the only voter, so that it cannot get them from another node. An
     /// unreadable entry may be a configuration that added other nodes; then this cannot be decided, and the function
     /// does not throw.
-    static func checkForOtherMembers(_ recovered: RecoveredGroup, _ node: NodeID) throws {
+    static func checkForOtherMembers(_ recovered: RecoveredLog, _ node: NodeID) throws {
         guard recovered.damage != nil, !recovered.mayHideConfiguration,
             let logged = (recovered.configurations + recovered.detached).last ?? recovered.snapshot?.configuration,
             logged.membership.voters == [node], !logged.membership.isJoint
@@ -103,7 +103,7 @@ package struct NodeStartup: Sendable {
     /// Continues with a new incarnation on a node that has lost data. It has no vote until a configuration contains it
     /// in place of the former one (rule M10). Its log belongs to this cluster, but entries may be missing at its end.
     private func beginNewIncarnation(
-        after amnesia: Amnesia, _ recovered: RecoveredGroup, _ environment: any RuntimeEnvironment
+        after amnesia: Amnesia, _ recovered: RecoveredLog, _ environment: any RuntimeEnvironment
     ) throws -> HardState {
         let mark = amnesia.mark
         let logged = (recovered.configurations + recovered.detached).last ?? recovered.snapshot?.configuration
@@ -132,7 +132,7 @@ package struct NodeStartup: Sendable {
     }
 
     /// Reports, at each start, whether a new incarnation still waits to be accepted by its cluster.
-    private func sayWhetherItWaits(_ recovered: RecoveredGroup) {
+    private func sayWhetherItWaits(_ recovered: RecoveredLog) {
         let logged = recovered.configurations.last ?? recovered.snapshot?.configuration
         guard let wayToBeginAnew = recovered.wayToBeginAnew, let hard = recovered.hardState, let cluster = hard.cluster,
             logged?.membership.slot(of: hard.member) == nil
@@ -195,7 +195,7 @@ package struct NodeStartup: Sendable {
         let storage = try makeStorage(provider)
         var store: StateStore?
         do {
-            var recovered = try storage.recover(.first)
+            var recovered = try storage.recover()
             store = try stored.map(StateStore.init(opening:))
             let applied = try store?.position(for: recovered) ?? .zero
             recovered = try Self.checkSnapshot(of: recovered, in: storage, stored: applied.index) {
@@ -242,7 +242,7 @@ package struct NodeStartup: Sendable {
             hardState.largestPromise = max(hardState.largestPromise, options.promise)
             try storage.commit([
                 // Damaged entries that a snapshot covers are removed together with the others.
-                StorageBatch(group: .first, purgeThrough: recovered.dropped, hardState: hardState)
+                StorageBatch(purgeThrough: recovered.dropped, hardState: hardState)
             ])
             return Opened(
                 storage: storage, hardState: hardState, recovered: recovered, crashes: openCrashCounter(in: storage),

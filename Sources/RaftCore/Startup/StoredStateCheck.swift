@@ -4,7 +4,7 @@ import RaftMembership
 extension StateStore {
     /// Returns the last entry of the state, or zero if a snapshot of a new cluster replaces it.
     /// - Throws: `StorageError` code `foreign` if the state belongs to another cluster.
-    func position(for recovered: RecoveredGroup) throws(StorageError) -> LogID {
+    func position(for recovered: RecoveredLog) throws(StorageError) -> LogID {
         let state = committed
         let cluster = recovered.hardState?.cluster ?? recovered.amnesia?.mark.cluster
         if state.last == .zero || state.cluster == cluster && cluster != nil { return state.last }
@@ -21,7 +21,7 @@ extension StateStore {
     }
 }
 
-extension RecoveredGroup {
+extension RecoveredLog {
     /// Returns whether the log has `last`, the last entry of a state on disk, or a snapshot covers it.
     ///
     /// An entry is applied only when it is durable (rule C6). So a member whose log ends earlier has lost data, as if

@@ -11,7 +11,7 @@ package struct EnvelopeSamples: Sendable {
     }
 
     private func envelope(_ message: Message) -> Envelope {
-        Envelope(group: .first, from: from, to: to, message: message)
+        Envelope(from: from, to: to, message: message)
     }
 
     /// Returns a small, urgent message.

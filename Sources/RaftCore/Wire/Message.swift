@@ -3,7 +3,6 @@ package import RaftTracing
 
 /// A message between two members, with the addresses and hints that a transport needs.
 package struct Envelope: Hashable, Sendable {
-    package var group: GroupID
     package var from: Member
     /// The receiver. A transport delivers only to exactly this member; incarnation `unknown` matches any.
     package var to: Member
@@ -11,9 +10,8 @@ package struct Envelope: Hashable, Sendable {
     /// The trace context of the message's cause, if it is traced.
     package var trace: TraceContext?
 
-    package init(group: GroupID, from: Member, to: Member, message: Message, trace: TraceContext? = nil) {
+    package init(from: Member, to: Member, message: Message, trace: TraceContext? = nil) {
         self.trace = trace
-        self.group = group
         self.from = from
         self.to = to
         self.message = message

@@ -44,7 +44,7 @@ package enum MessageCodec {
     }
 
     private static func writeHead(of envelope: Envelope, to writer: inout RawByteWriter) {
-        writer.write(envelope.group.rawValue)
+        writer.write(groupNumber)
         writer.write(envelope.from.id.rawValue)
         writer.write(envelope.from.incarnation.rawValue)
         writer.write(envelope.to.id.rawValue)
@@ -209,14 +209,14 @@ package enum MessageCodec {
     /// - Throws: `WireError`, or `FutureMessage` if a newer release wrote an entry or a snapshot (rule L13).
     package static func decode(_ bytes: UnsafeRawBufferPointer) throws -> Envelope {
         var reader = ByteReader(bytes)
-        let group = GroupID(rawValue: try reader.read())
+        try reader.readGroupNumber()
         let from = Member(id: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))
         let to = Member(id: NodeID(try reader.read()), incarnation: Incarnation(try reader.read()))
         let kind: UInt8 = try reader.read()
         let trace = kind & traced == 0 ? nil : try reader.readTrace()
         let message = try decodeMessage(kind & ~traced, &reader)
         try reader.finish()
-        return Envelope(group: group, from: from, to: to, message: message, trace: trace)
+        return Envelope(from: from, to: to, message: message, trace: trace)
     }
 
     private static func decodeMessage(_ kind: UInt8, _ reader: inout ByteReader) throws -> Message {

@@ -2,6 +2,9 @@ package import RaftTracing
 
 // The fields that several of Raft's formats share.
 
+/// The number of the Raft group, which messages, records and file names have room for. A node runs only one group.
+@inlinable package var groupNumber: UInt32 { 1 }
+
 extension ByteWriter {
     /// Writes a trace context in 25 bytes.
     package mutating func write(_ trace: TraceContext) {
@@ -13,6 +16,11 @@ extension ByteWriter {
 }
 
 extension ByteReader {
+    /// Reads the number of the Raft group, and refuses that of any other group.
+    package mutating func readGroupNumber() throws(WireError) {
+        guard try read() == groupNumber else { throw .outOfBounds(offset - 4) }
+    }
+
     /// Reads a number that is used in sums later. Values from 2⁶² on are refused (V15).
     package mutating func readBounded() throws(WireError) -> UInt64 {
         let value: UInt64 = try read()

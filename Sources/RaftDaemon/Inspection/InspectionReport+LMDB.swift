@@ -8,27 +8,23 @@ extension InspectionReport {
     package static func lmdb(_ directory: String) throws -> InspectionReport {
         let inspection = try LMDBInspection(directory: directory)
         var damage = inspection.damage.map { Damage(reason: $0) }
-        for group in inspection.groups {
-            damage += group.damage.map {
-                Damage(group: group.group.rawValue, index: $0.index?.rawValue, reason: $0.reason)
-            }
-        }
+        damage += (inspection.log?.damage ?? []).map { Damage(index: $0.index?.rawValue, reason: $0.reason) }
         var report = InspectionReport(
             directory: directory, storage: "lmdb", formatVersion: inspection.formatVersion,
             clusterName: inspection.clusterName, node: inspection.node?.rawValue, isDirty: inspection.isDirty,
             fileBytes: inspection.fileBytes, usedBytes: inspection.usedBytes,
-            groups: inspection.groups.map(Self.group), damage: damage)
+            log: inspection.log.map(Self.log(of:)), damage: damage)
         report.notices = inspection.notices
         return report
     }
 
-    private static func group(_ group: LMDBGroupInspection) -> Group {
-        let logged = group.configurations.last ?? group.snapshot?.configuration
-        return Group(
-            group: group.group.rawValue, hardState: group.hardState.map(hardState),
-            snapshot: group.snapshot.map { snapshot($0, isIntact: group.isSnapshotIntact) },
-            base: position(group.base), last: position(group.last), entries: group.entryCount,
-            entryBytes: group.entryBytes,
+    private static func log(of found: LMDBLogInspection) -> Log {
+        let logged = found.configurations.last ?? found.snapshot?.configuration
+        return Log(
+            hardState: found.hardState.map(hardState),
+            snapshot: found.snapshot.map { snapshot($0, isIntact: found.isSnapshotIntact) },
+            base: position(found.base), last: position(found.last), entries: found.entryCount,
+            entryBytes: found.entryBytes,
             membership: logged.map { members($0.membership) } ?? [], membershipAt: logged.map { position($0.id) })
     }
 }

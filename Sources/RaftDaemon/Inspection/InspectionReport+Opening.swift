@@ -23,40 +23,37 @@ extension InspectionReport {
             let storage = try provider.open(
                 StorageContext(node: configuration.id, clusterName: configuration.cluster))
             defer { storage.close() }
-            report.add(try storage.recover(.first), bodies: storage.snapshots)
+            report.add(try storage.recover(), bodies: storage.snapshots)
         } catch let error as StorageError where error.code == .damaged {
             report.damage.append(Damage(reason: error.message))
         }
         return report
     }
 
-    private mutating func add(_ found: RecoveredGroup, bodies: (any SnapshotStore)?) {
+    private mutating func add(_ found: RecoveredLog, bodies: (any SnapshotStore)?) {
         var last = found.terms.last
         guard found.hardState != nil || found.snapshot != nil || last != .zero else { return }
-        let number = GroupID.first.rawValue
         if let tail = found.damage {
             last = LogID(term: max(last.term, tail.lastTerm ?? .zero), index: max(last.index, tail.lastIndex))
-            damage.append(
-                Damage(group: number, index: tail.firstIndex.rawValue, reason: "\(tail) cannot be used"))
+            damage.append(Damage(index: tail.firstIndex.rawValue, reason: "\(tail) cannot be used"))
         }
         var isSnapshotIntact = false
         if let snapshot = found.snapshot {
             do {
                 guard let bodies else { throw StorageError(.missing, "the storage does not support snapshots") }
-                try snapshot.verify(try bodies.open(snapshot.id, of: .first))
+                try snapshot.verify(try bodies.open(snapshot.id))
                 isSnapshotIntact = true
             } catch {
-                damage.append(Damage(group: number, reason: "\(error)"))
+                damage.append(Damage(reason: "\(error)"))
             }
         }
         let logged = found.configurations.last ?? found.snapshot?.configuration
-        groups.append(
-            Group(
-                group: number, hardState: found.hardState.map(Self.hardState),
-                snapshot: found.snapshot.map { Self.snapshot($0, isIntact: isSnapshotIntact) },
-                base: Self.position(found.terms.base), last: Self.position(last),
-                entries: last.index - found.terms.base.index,
-                membership: logged.map { Self.members($0.membership) } ?? [],
-                membershipAt: logged.map { Self.position($0.id) }))
+        log = Log(
+            hardState: found.hardState.map(Self.hardState),
+            snapshot: found.snapshot.map { Self.snapshot($0, isIntact: isSnapshotIntact) },
+            base: Self.position(found.terms.base), last: Self.position(last),
+            entries: last.index - found.terms.base.index,
+            membership: logged.map { Self.members($0.membership) } ?? [],
+            membershipAt: logged.map { Self.position($0.id) })
     }
 }

@@ -8,7 +8,7 @@ extension InspectionReport {
         ]
         if let usedBytes, let fileBytes { lines.append(row("size", "\(usedBytes) bytes in use of \(fileBytes)")) }
         if isDirty { lines.append(row("dirty", "a write or a sync failed; the next start verifies a copy first")) }
-        for group in groups { lines += Self.lines(group) }
+        if let log { lines += Self.lines(log) }
         lines += notices.map { row("notice", $0) }
         lines.append(row("verification", isIntact ? "every checksum matches" : "\(damage.count) damaged"))
         lines += damage.map { "  \(Self.place($0))\($0.reason)" }
@@ -22,32 +22,32 @@ extension InspectionReport {
         name + String(repeating: " ", count: max(1, 14 - name.count)) + value
     }
 
-    private static func lines(_ group: Group) -> [String] {
-        var lines = [row("group", "\(group.group)")]
-        if let state = group.hardState {
+    private static func lines(_ log: Log) -> [String] {
+        var lines: [String] = []
+        if let state = log.hardState {
             lines += [
-                row("  identity", "\(state.member), started \(state.startCounter) times"),
-                row("  cluster id", state.cluster ?? "none: the node never belonged to a cluster"),
-                row("  term", "\(state.term), " + (state.votedFor.map { "voted for \($0)" } ?? "no vote")),
-                row("  committed", "at least through \(state.commitHint)"),
+                row("identity", "\(state.member), started \(state.startCounter) times"),
+                row("cluster id", state.cluster ?? "none: the node never belonged to a cluster"),
+                row("term", "\(state.term), " + (state.votedFor.map { "voted for \($0)" } ?? "no vote")),
+                row("committed", "at least through \(state.commitHint)"),
             ]
             if let proven = state.provenThrough {
                 lines.append(
-                    row("  proven", "through \(proven): later entries count only after a leader has sent them again"))
+                    row("proven", "through \(proven): later entries count only after a leader has sent them again"))
             }
         } else {
-            lines.append(row("  hard state", "none"))
+            lines.append(row("hard state", "none"))
         }
-        if let snapshot = group.snapshot { lines.append(row("  snapshot", text(snapshot))) }
-        lines.append(row("  log", log(group)))
-        if let position = group.membershipAt {
-            lines.append(row("  membership", "of entry \(text(position))"))
-            for member in group.membership {
+        if let snapshot = log.snapshot { lines.append(row("snapshot", text(snapshot))) }
+        lines.append(row("log", text(log)))
+        if let position = log.membershipAt {
+            lines.append(row("membership", "of entry \(text(position))"))
+            for member in log.membership {
                 lines.append(
-                    "    \(member.id) \(member.role) \(member.incarnation) \(member.addresses.joined(separator: " "))")
+                    "  \(member.id) \(member.role) \(member.incarnation) \(member.addresses.joined(separator: " "))")
             }
         } else {
-            lines.append(row("  membership", "none"))
+            lines.append(row("membership", "none"))
         }
         return lines
     }
@@ -60,16 +60,14 @@ extension InspectionReport {
             + (snapshot.isIntact ? "checksum \(snapshot.checksum) matches" : "damaged")
     }
 
-    private static func log(_ group: Group) -> String {
-        let base = text(group.base)
-        guard group.last != group.base else { return "empty after \(base)" }
-        let size = group.entryBytes.map { ", \($0) bytes" } ?? ""
-        return "\(group.entries) entries\(size), after \(base) through \(text(group.last))"
+    private static func text(_ log: Log) -> String {
+        let base = text(log.base)
+        guard log.last != log.base else { return "empty after \(base)" }
+        let size = log.entryBytes.map { ", \($0) bytes" } ?? ""
+        return "\(log.entries) entries\(size), after \(base) through \(text(log.last))"
     }
 
     private static func place(_ damage: Damage) -> String {
-        var place = damage.group.map { "group \($0): " } ?? ""
-        if let index = damage.index { place += "log entry \(index): " }
-        return place
+        damage.index.map { "log entry \($0): " } ?? ""
     }
 }

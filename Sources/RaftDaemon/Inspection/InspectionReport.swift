@@ -6,15 +6,12 @@ import FoundationEssentials
 package struct InspectionReport: Encodable, Hashable, Sendable {
     /// Data that differs from what was written.
     package struct Damage: Encodable, Hashable, Sendable {
-        /// The group; nil if the damage concerns the whole directory.
-        package var group: UInt32?
         /// The index of the damaged log entry; nil if the damage is not in an entry.
         package var index: UInt64?
         /// The reason, in one line.
         package var reason: String
 
-        package init(group: UInt32? = nil, index: UInt64? = nil, reason: String) {
-            self.group = group
+        package init(index: UInt64? = nil, reason: String) {
             self.index = index
             self.reason = reason
         }
@@ -93,8 +90,8 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
         }
     }
 
-    package struct Group: Encodable, Hashable, Sendable {
-        package var group: UInt32
+    /// The log, with the hard state and the snapshot.
+    package struct Log: Encodable, Hashable, Sendable {
         package var hardState: HardState?
         package var snapshot: Snapshot?
         /// The position before the first entry.
@@ -108,11 +105,9 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
         package var membershipAt: Position?
 
         package init(
-            group: UInt32, hardState: HardState?, snapshot: Snapshot? = nil, base: Position, last: Position,
-            entries: Int,
-            entryBytes: Int? = nil, membership: [Member], membershipAt: Position?
+            hardState: HardState?, snapshot: Snapshot? = nil, base: Position, last: Position,
+            entries: Int, entryBytes: Int? = nil, membership: [Member], membershipAt: Position?
         ) {
-            self.group = group
             self.hardState = hardState
             self.snapshot = snapshot
             self.base = base
@@ -136,7 +131,8 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
     /// The size of the files, and the part of it that is in use; nil if they are not known.
     package var fileBytes: Int?
     package var usedBytes: Int?
-    package var groups: [Group]
+    /// The log; nil if nothing was ever written, or if the directory is too damaged to be read.
+    package var log: Log?
     /// The damage that was found; empty if every checksum matches.
     package var damage: [Damage]
     /// Findings that need not be damage, one line for each.
@@ -144,7 +140,7 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
 
     package init(
         directory: String, storage: String, formatVersion: UInt32? = nil, clusterName: String?, node: UInt64?,
-        isDirty: Bool = false, fileBytes: Int? = nil, usedBytes: Int? = nil, groups: [Group] = [],
+        isDirty: Bool = false, fileBytes: Int? = nil, usedBytes: Int? = nil, log: Log? = nil,
         damage: [Damage] = []
     ) {
         self.directory = directory
@@ -155,7 +151,7 @@ package struct InspectionReport: Encodable, Hashable, Sendable {
         self.isDirty = isDirty
         self.fileBytes = fileBytes
         self.usedBytes = usedBytes
-        self.groups = groups
+        self.log = log
         self.damage = damage
     }
 

@@ -66,7 +66,7 @@ package final class QuorumRecovery {
     }
 
     /// Returns the damage of a directory that could be opened, and what is lost with it.
-    private static func losses(_ inspection: InspectionReport, _ found: RecoveredGroup) -> [String] {
+    private static func losses(_ inspection: InspectionReport, _ found: RecoveredLog) -> [String] {
         var lines: [String] = []
         if let entry = inspection.damage.first(where: { $0.index != nil }) {
             let loss = found.damage == nil ? "the snapshot covers it" : "all entries after \(found.terms.last) are lost"
@@ -77,7 +77,7 @@ package final class QuorumRecovery {
             lines.append(
                 damage.reason + (isWriteAheadLog ? "; all writes after entry \(found.terms.last) are lost" : ""))
         }
-        if inspection.groups.first?.snapshot?.isIntact == false {
+        if inspection.log?.snapshot?.isIntact == false {
             lines.append(
                 found.terms.base == .zero
                     ? "the snapshot is not needed, because the log has all entries"
@@ -196,7 +196,7 @@ package final class QuorumRecovery {
         other.id = survivor.id
         other.dataDirectory = directory
         let inspection = try module.inspection(of: other)
-        if inspection.node == nil, inspection.groups.isEmpty, let damage = inspection.damage.first {
+        if inspection.node == nil, inspection.log == nil, let damage = inspection.damage.first {
             throw notComparable(damage.reason)
         }
         guard let node = inspection.node else {
@@ -209,18 +209,18 @@ package final class QuorumRecovery {
             throw DaemonError(
                 .usage, "\(directory) is not the data directory of node \(survivor.id): it belongs to node \(node)")
         }
-        guard let group = inspection.groups.first(where: { $0.group == GroupID.first.rawValue }) else {
+        guard let log = inspection.log else {
             throw notComparable(inspection.damage.first?.reason ?? "it is empty")
         }
-        if let cluster = group.hardState?.cluster, cluster != report.cluster {
+        if let cluster = log.hardState?.cluster, cluster != report.cluster {
             throw DaemonError(.usage, "\(directory) belongs to cluster \(cluster), not to \(report.cluster)")
         }
-        let theirs = group.last
+        let theirs = log.last
         let ours = report.last
         // Compares logs as elections do (§5.4.1), and also by the known commit index.
         let isNewer =
             theirs.term > ours.term || (theirs.term == ours.term && theirs.index > ours.index)
-            || (group.hardState?.commitHint ?? 0) > ours.index
+            || (log.hardState?.commitHint ?? 0) > ours.index
         return .init(
             id: survivor.id.rawValue, directory: directory, last: theirs, isNewer: isNewer,
             isDamaged: !inspection.isIntact)

@@ -30,7 +30,7 @@ extension PackageTemplate {
                         .durable(in: directory) { try \(type)Storage(in: $0, context: $1) }
                     }
 
-                    public func recover(_ group: GroupID) throws -> RecoveredGroup { try log.recover(group) }
+                    public func recover() throws -> RecoveredLog { try log.recover() }
 
                     public func commit(_ batches: [StorageBatch]) throws {
                         // Before anything is written: an invalid commit must leave no trace.
@@ -42,9 +42,9 @@ extension PackageTemplate {
                     }
 
                     public func entries(
-                        of group: GroupID, in range: Range<LogIndex>, maxBytes: Int
+                        in range: Range<LogIndex>, maxBytes: Int
                     ) throws -> EntryBatch {
-                        try log.entries(of: group, in: range, maxBytes: maxBytes)
+                        try log.entries(in: range, maxBytes: maxBytes)
                     }
 
                     public func close() { file.close() }

@@ -84,7 +84,7 @@ final class SnapshotFileWriter: SnapshotWriter {
                 try state.direct?.flush(to: descriptor)
                 try descriptor.synchronize()
             }
-            let finished = directory.path(of: SnapshotFile(.finished(snapshot.id), of: file.group))
+            let finished = directory.path(of: .finished(snapshot.id))
             let isAnew = try !directory.exists(finished)
             try directory.rename(descriptor.path, to: finished)
             state.isOver = true

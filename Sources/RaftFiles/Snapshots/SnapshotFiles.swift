@@ -28,18 +28,18 @@ final class SnapshotFiles: SnapshotStore {
         self.found = Mutex(found)
     }
 
-    func create(for group: GroupID) throws -> any SnapshotWriter {
+    func create() throws -> any SnapshotWriter {
         try checkThatItIsOpen()
-        let file = SnapshotFile(.building, of: group)
+        let file = SnapshotFile.building
         let path = directory.path(of: file)
         try directory.remove(path)
         return SnapshotFileWriter(try StorageFile(opening: path, O_WRONLY | O_CREAT | O_EXCL), file, in: directory)
     }
 
-    func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter {
+    func resume(_ snapshot: Snapshot) throws -> any SnapshotWriter {
         try checkThatItIsOpen()
-        let file = SnapshotFile(.part(snapshot.id), of: group)
-        for other in try directory.snapshotFiles(of: group) where other.isPart && other != file {
+        let file = SnapshotFile.part(snapshot.id)
+        for other in try directory.snapshotFiles() where other.isPart && other != file {
             try directory.remove(directory.path(of: other))
         }
         let part = try StorageFile(opening: directory.path(of: file), O_WRONLY | O_CREAT)
@@ -51,12 +51,12 @@ final class SnapshotFiles: SnapshotStore {
         return SnapshotFileWriter(part, file, in: directory, size: size)
     }
 
-    func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader {
+    func open(_ snapshot: SnapshotID) throws -> any SnapshotReader {
         try checkThatItIsOpen()
-        let path = directory.path(of: SnapshotFile(.finished(snapshot), of: group))
+        let path = directory.path(of: .finished(snapshot))
         return try names.withLock { _ in
             guard try directory.exists(path) else {
-                throw StorageError(.missing, "group \(group) has no snapshot \(snapshot): \(path) does not exist")
+                throw StorageError(.missing, "there is no snapshot \(snapshot): \(path) does not exist")
             }
             return try SnapshotFileReader(StorageFile(opening: path, O_RDONLY), size: snapshot.size)
         }
@@ -77,24 +77,19 @@ final class SnapshotFiles: SnapshotStore {
     func checkThatBodiesAreFinished(for batches: [StorageBatch]) throws(StorageError) {
         for batch in batches {
             guard let snapshot = batch.snapshot else { continue }
-            let path = directory.path(of: SnapshotFile(.finished(snapshot.id), of: batch.group))
+            let path = directory.path(of: .finished(snapshot.id))
             guard try directory.exists(path) else {
-                throw StorageError(
-                    .misuse,
-                    "snapshot \(snapshot.id) of group \(batch.group) cannot be used: its body is not complete")
+                throw StorageError(.misuse, "snapshot \(snapshot.id) cannot be used: its body is not complete")
             }
         }
     }
 
-    /// Removes the bodies and parts that the snapshots in `batches` supersede: those at the same and earlier positions.
-    /// A later body may be finished and not yet named. Errors are ignored, because the next start removes what is left.
+    /// Removes the bodies and parts that `snapshots` supersede: those at the same and earlier positions. A later body
+    /// may be finished and not yet named. Errors are ignored, because the next start removes what is left.
     /// - Parameter isDue: Returns whether to remove a body, from its index and that of the new snapshot.
-    func removeSuperseded(by batches: [StorageBatch], where isDue: (LogIndex, LogIndex) -> Bool = (<=)) {
-        for batch in batches {
-            guard let named = batch.snapshot, let files = try? directory.snapshotFiles(of: batch.group) else {
-                continue
-            }
-            for file in files {
+    func removeSuperseded(by snapshots: [Snapshot], where isDue: (LogIndex, LogIndex) -> Bool = (<=)) {
+        for named in snapshots {
+            for file in (try? directory.snapshotFiles()) ?? [] {
                 guard let id = file.id, id != named.id, isDue(id.last.index, named.last.index) else { continue }
                 let path = directory.path(of: file)
                 let large =
@@ -105,13 +100,13 @@ final class SnapshotFiles: SnapshotStore {
         }
     }
 
-    /// Removes the bodies of `group` that the previous process finished but did not name (rule S8). The record of
-    /// `named` must be durable. Otherwise a power failure could bring back an older record whose body is gone. The
-    /// reader of the body checks whether it is complete.
-    func settle(on named: Snapshot?, of group: GroupID) {
+    /// Removes the bodies that the previous process finished but did not name (rule S8). The record of `named` must be
+    /// durable. Otherwise a power failure could bring back an older record whose body is gone. The reader of the body
+    /// checks whether it is complete.
+    func settle(on named: Snapshot?) {
         let useless = found.withLock { found in
-            defer { found.removeAll { $0.group == group } }
-            return found.filter { $0.group == group && $0.id != named?.id }
+            defer { found = [] }
+            return found.filter { $0.id != named?.id }
         }
         // Errors are ignored, because the next start removes what is left.
         for file in useless { try? directory.remove(directory.path(of: file)) }
@@ -130,9 +125,8 @@ extension DataDirectory {
     }
 
     /// Returns the files with bodies, in any order.
-    /// - Parameter group: The group to list, or nil for all groups.
-    func snapshotFiles(of group: GroupID? = nil) throws(StorageError) -> [SnapshotFile] {
-        try names().compactMap { SnapshotFile(named: $0) }.filter { group == nil || $0.group == group }
+    func snapshotFiles() throws(StorageError) -> [SnapshotFile] {
+        try names().compactMap { SnapshotFile(named: $0) }
     }
 
     /// Returns the path of the finished body with the highest index, or nil if there is none.

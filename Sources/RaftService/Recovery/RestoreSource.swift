@@ -29,7 +29,7 @@ package struct RestoreSource {
     /// Returns nil for a file with another name.
     init?(snapshotFile path: String, for release: MachineRelease) throws {
         guard let name = path.split(separator: "/").last, let file = SnapshotFile(named: String(name)),
-            case .finished(let id) = file.kind
+            case .finished(let id) = file
         else { return nil }
         // Only the log knows which version the cluster used (rule C10).
         guard release.version == 1 else {

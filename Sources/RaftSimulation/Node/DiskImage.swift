@@ -1,7 +1,7 @@
 package import RaftCore
 package import RaftMembership
 
-/// The durable data of one group on one simulated disk. It is a value, so an old copy costs nothing.
+/// The durable data of one simulated disk. It is a value, so an old copy costs nothing.
 package struct DiskImage: Sendable {
     package private(set) var hardState: HardState?
     /// The terms of all entries that were ever in the log, including purged ones, for checks.
@@ -140,9 +140,9 @@ package struct DiskImage: Sendable {
         return batch
     }
 
-    /// Recovers the group as at a start, and verifies every entry.
+    /// Recovers the data as at a start, and verifies every entry.
     /// - Parameter vouches: whether the storage knows the end of the log independently of the entries, as some do.
-    func recover(vouches: Bool = true) throws -> RecoveredGroup {
+    func recover(vouches: Bool = true) throws -> RecoveredLog {
         var recovery = LogRecovery(base: base)
         for batch in batches {
             for position in 0..<batch.count where batch.firstIndex + position > base.index {

@@ -11,9 +11,9 @@ final class SimulatedSnapshots: SnapshotStore, @unchecked Sendable {
 
     init(process: SimulatedProcess) { self.process = process }
 
-    func create(for group: GroupID) throws -> any SnapshotWriter { Writer(process, receiving: nil, []) }
+    func create() throws -> any SnapshotWriter { Writer(process, receiving: nil, []) }
 
-    func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter {
+    func resume(_ snapshot: Snapshot) throws -> any SnapshotWriter {
         let disk = process.node.disk
         guard let part = disk.image.part, part.id == snapshot.id else {
             return Writer(process, receiving: snapshot.id, [])
@@ -24,7 +24,7 @@ final class SimulatedSnapshots: SnapshotStore, @unchecked Sendable {
         return Writer(process, receiving: snapshot.id, Array(part.bytes.prefix(kept)))
     }
 
-    func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader {
+    func open(_ snapshot: SnapshotID) throws -> any SnapshotReader {
         guard let bytes = process.node.disk.image.bodies[snapshot] else {
             throw StorageError(.missing, "there is no snapshot \(snapshot)")
         }

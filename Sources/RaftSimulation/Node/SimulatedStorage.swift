@@ -19,23 +19,23 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
 
     private var disk: SimulatedDisk { process.node.disk }
 
-    func recover(_ group: GroupID) throws -> RecoveredGroup {
+    func recover() throws -> RecoveredLog {
         guard let own else {
             process.cluster.properties.willRecover(on: process.node)
             let found = try disk.image.recover(vouches: process.node.index.isMultiple(of: 2))
             process.cluster.properties.recovered(found, on: process.node)
             return found
         }
-        let found = try own.recover(group)
+        let found = try own.recover()
         try compare(found)
         process.cluster.properties.willRecover(on: process.node)
-        if process.cluster.world.violation == nil { try readThrough(own, group) }
+        if process.cluster.world.violation == nil { try readThrough(own) }
         return found
     }
 
     /// Checks that a user's own storage finds everything that it committed, and all or nothing of an interrupted
     /// commit.
-    private func compare(_ found: RecoveredGroup) throws {
+    private func compare(_ found: RecoveredLog) throws {
         if let whole = disk.isInDoubt, try whole.recover() == found { disk.image = whole }
         disk.isInDoubt = nil
         let expected = try disk.image.recover()
@@ -46,15 +46,15 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
                 + "\(Self.describe(expected)) was committed")
     }
 
-    private static func describe(_ group: RecoveredGroup) -> String {
-        let vote = group.hardState?.votedFor.map { ", a vote for \($0.id)" } ?? ""
-        return "entries to \(group.terms.last) in term \(group.hardState?.term ?? .zero)\(vote)"
+    private static func describe(_ found: RecoveredLog) -> String {
+        let vote = found.hardState?.votedFor.map { ", a vote for \($0.id)" } ?? ""
+        return "entries to \(found.terms.last) in term \(found.hardState?.term ?? .zero)\(vote)"
     }
 
-    private func readThrough(_ own: any LogStorage, _ group: GroupID) throws {
+    private func readThrough(_ own: any LogStorage) throws {
         var next = disk.image.base.index.next
         while next <= disk.image.last.index {
-            let found = try own.entries(of: group, in: next..<disk.image.last.index.next, maxBytes: 1 << 16)
+            let found = try own.entries(in: next..<disk.image.last.index.next, maxBytes: 1 << 16)
             guard isRight(found, from: next) else { return }
             next = found.lastIndex.next
         }
@@ -156,10 +156,10 @@ final class SimulatedStorage: CompleteStorage, @unchecked Sendable {
             process.cluster.world.now, .committed(process.node.id, disk.image.last.index, batches.count))
     }
 
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         process.cluster.world.coverage.add(.readFromStorage)
         guard let own else { return try disk.image.entries(in: range, maxBytes: maxBytes) }
-        let found = try own.entries(of: group, in: range, maxBytes: maxBytes)
+        let found = try own.entries(in: range, maxBytes: maxBytes)
         guard isRight(found, from: range.lowerBound), found.lastIndex < range.upperBound else {
             throw StorageError(.damaged, "the entries that were read differ from those written")
         }

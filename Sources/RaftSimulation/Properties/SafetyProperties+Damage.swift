@@ -19,9 +19,9 @@ extension SafetyProperties {
 
     /// Checks that a recovered log is one that a leader had: each entry follows the one behind which it was written
     /// (§5.3, rule D3).
-    func recovered(_ group: RecoveredGroup, on node: SimulatedNode) {
-        var before = group.terms.base.term
-        for run in group.terms.runs {
+    func recovered(_ found: RecoveredLog, on node: SimulatedNode) {
+        var before = found.terms.base.term
+        for run in found.terms.runs {
             let first = LogID(term: run.term, index: run.firstIndex)
             if let entry = known[first], entry.previousTerm != before {
                 fail(

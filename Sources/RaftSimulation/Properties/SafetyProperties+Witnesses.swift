@@ -41,7 +41,7 @@ extension SafetyProperties {
         }
     }
 
-    /// Checks that a witness holds only entries that were on the disk of a full member. With another entry, the group
+    /// Checks that a witness holds only entries that were on the disk of a full member. With another entry, the cluster
     /// could wait for a command that no node has, although no disk was lost (rule X4).
     func noteCopies(in batches: [StorageBatch], on node: SimulatedNode) {
         let isWitness = node.disk.image.copy == .positions

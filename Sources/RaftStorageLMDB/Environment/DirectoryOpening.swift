@@ -38,16 +38,15 @@ struct DirectoryOpening {
         return try openEnvironment(directory.environment, .readWrite, used: used)
     }
 
-    /// Checks the format of the environment, reads the records of its groups, and opens their tables.
-    func groups(in environment: LMDBEnvironment) throws -> [GroupID: GroupState] {
+    /// Checks the format of the environment, reads its records, and opens the table of entries.
+    func state(in environment: LMDBEnvironment) throws -> LogState {
         // Handles of tables stay valid only if their transaction commits, so this is a write transaction without
         // writes.
         try environment.write { transaction in
-            let reader = try GroupReader(transaction, path: environment.path)
+            let reader = try EnvironmentReader(transaction, path: environment.path)
             try reader.checkFormat()
-            var groups: [GroupID: GroupState] = [:]
-            for group in try reader.groups() { groups[group] = try reader.state(of: group) }
-            return groups
+            try reader.checkKeys()
+            return try reader.state()
         }
     }
 
@@ -108,17 +107,14 @@ struct DirectoryOpening {
         try directory.translating {
             let copy = try openEnvironment(directory.repair, .readOnly, used: used)
             try copy.read { transaction in
-                let reader = try GroupReader(transaction, path: copy.path)
+                let reader = try EnvironmentReader(transaction, path: copy.path)
                 try reader.checkFormat()
-                for group in try reader.groups() {
-                    let found = try reader.recover(group, progressed: progressed)
-                    // An entry that is in doubt only because of its predecessor is readable, and is not damage of the
-                    // copy.
-                    guard let fault = found.fault, found.damage?.isReadable != true else { continue }
-                    isIntact = false
-                    if salvaging { continue }
-                    throw StorageError(.damaged, "\(flag), and the copy is damaged: group \(group), \(fault)")
-                }
+                try reader.checkKeys()
+                let found = try reader.recover(progressed: progressed)
+                // An entry that is in doubt only because of its predecessor is readable, and is not damage of the copy.
+                guard let fault = found.fault, found.damage?.isReadable != true else { return }
+                isIntact = false
+                guard salvaging else { throw StorageError(.damaged, "\(flag), and the copy is damaged: \(fault)") }
             }
         }
         if let error = options.faults?(.repair) { throw StorageError(system: error, "sync", directory.repair) }
@@ -156,8 +152,7 @@ struct DirectoryOpening {
             // Adds room beyond the reserve, so that the first commit does not have to grow the map.
             let wanted = max(options.initialMapSize, used + used / 4 + (1 << 20) + options.reserve)
             return try LMDBEnvironment(
-                path: path, at: present, access: access, mapSize: max(used, min(wanted, options.maximumMapSize)),
-                maximumTables: options.maximumGroups)
+                path: path, at: present, access: access, mapSize: max(used, min(wanted, options.maximumMapSize)))
         } catch {
             throw error.storageError(path)
         }

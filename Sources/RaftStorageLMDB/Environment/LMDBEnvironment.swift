@@ -27,7 +27,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     ///   - path: The path of the file, also for error messages.
     ///   - present: The present path of a file that will be renamed to `path`; nil if it has that name.
     ///   - mapSize: The size of the map in bytes. LMDB uses a larger one if the file says so.
-    init(path: String, at present: String? = nil, access: Access, mapSize: Int, maximumTables: Int) throws(LMDBError) {
+    init(path: String, at present: String? = nil, access: Access, mapSize: Int) throws(LMDBError) {
         var made: OpaquePointer?
         try check("creating an environment", mdb_env_create(&made))
         guard let pointer = made else { throw LMDBError(result: .panic, operation: "creating an environment") }
@@ -35,7 +35,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         if access == .readOnly { flags |= MDB_RDONLY }
         do {
             try check("setting the size of the map", mdb_env_set_mapsize(pointer, Self.rounded(mapSize)))
-            try check("setting the number of tables", mdb_env_set_maxdbs(pointer, UInt32(maximumTables)))
+            try check("setting the number of tables", mdb_env_set_maxdbs(pointer, 1))
             try check("opening the environment", mdb_env_open(pointer, present ?? path, UInt32(flags), 0o600))
         } catch {
             mdb_env_close(pointer)

@@ -23,16 +23,16 @@ package struct LMDBInspection: Hashable, Sendable {
     package private(set) var freeBytes = 0
     /// The number of transactions that were committed since the file was last written anew.
     package private(set) var transactions: UInt64 = 0
-    /// All groups that were ever written to, in order. Empty if the environment as a whole is damaged, because opening
-    /// it could end the process.
-    package private(set) var groups: [LMDBGroupInspection] = []
+    /// The content of all commits. Nil if there was none, or if the environment as a whole is damaged, because
+    /// opening it could end the process.
+    package private(set) var log: LMDBLogInspection?
     /// Damage to the environment as a whole, one line for each finding.
     package private(set) var damage: [String] = []
     /// Findings that need not be damage, one line for each.
     package private(set) var notices: [String] = []
 
     /// Whether the directory has no damage.
-    package var isIntact: Bool { damage.isEmpty && groups.allSatisfy(\.damage.isEmpty) }
+    package var isIntact: Bool { damage.isEmpty && log?.damage.isEmpty != false }
 
     /// Reads and verifies the whole directory. Blocks, and may be called on any thread.
     /// - Throws: `StorageError`: `locked` if a node runs on the directory, `io` if it cannot be read or is not a data
@@ -76,16 +76,15 @@ package struct LMDBInspection: Hashable, Sendable {
     }
 
     private mutating func read(_ directory: DataDirectory) throws {
-        let environment = try LMDBEnvironment(
-            path: directory.environment, access: .readOnly, mapSize: usedBytes, maximumTables: 4096)
+        let environment = try LMDBEnvironment(path: directory.environment, access: .readOnly, mapSize: usedBytes)
         try environment.read { transaction in
-            let reader = try GroupReader(transaction, path: environment.path)
+            let reader = try EnvironmentReader(transaction, path: environment.path)
             do {
                 try reader.checkFormat()
             } catch let error as StorageError where error.code == .damaged {
                 damage.append(error.message)
             }
-            let (found, unknown) = try reader.content()
+            let (hasLog, unknown) = try reader.content()
             if unknown > 0 { damage.append("\(environment.path) has \(unknown) records of an unknown kind") }
             var uncopied: [StorageBatch] = []
             do {
@@ -98,9 +97,8 @@ package struct LMDBInspection: Hashable, Sendable {
             } catch let error as StorageError {
                 damage.append(error.message)
             }
-            for group in Set(found).union(uncopied.map(\.group)).sorted() {
-                groups.append(try LMDBGroupInspection(group, reader, in: directory, uncopied: uncopied))
-            }
+            guard hasLog || !uncopied.isEmpty else { return }
+            log = try LMDBLogInspection(reader, in: directory, uncopied: uncopied)
         }
     }
 }

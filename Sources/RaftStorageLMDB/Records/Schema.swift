@@ -13,23 +13,23 @@ import RaftPlatform
 /// |---|---|---|
 /// | `meta` | 4 | the format version (4 bytes), and CRC-32C of it (4) |
 /// | `jrnl` | 4 | `WriteAheadLogNote`, 24 bytes |
-/// | `hard` + group (4) | 8 | `HardState.encoded()`, 96 bytes |
-/// | `raft` + group (4) | 8 | `GroupRecord`, 48 bytes |
-/// | `snap` + group (4) | 8 | `Snapshot.encoded()`; its body is in a file, see `SnapshotFile` |
+/// | `hard` + `groupNumber` (4) | 8 | `HardState.encoded()`, 96 bytes |
+/// | `raft` + `groupNumber` (4) | 8 | `BoundsRecord`, 48 bytes |
+/// | `snap` + `groupNumber` (4) | 8 | `Snapshot.encoded()`; its body is in a file, see `SnapshotFile` |
 ///
-/// It also holds the roots of the entry tables, one for each group that has or had entries. Their names are `entries-`
-/// and the group in eight hexadecimal digits. An entry table holds:
+/// It also holds the root of the table of entries, once there have been any. Its name is `entries-` and `groupNumber`
+/// in eight hexadecimal digits. That table holds:
 ///
 /// | key | bytes | value |
 /// |---|---|---|
 /// | index | 8 | the entry, encoded as `EntryHeader` describes |
 ///
-/// Each group has its own table, so that every entry is appended at the end of one: pages are full, and LMDB neither
+/// Entries have a table of their own, so that each is appended at its end: pages are full, and LMDB neither
 /// searches nor splits them.
 ///
-/// A purge only moves the base in `GroupRecord`. Later commits remove the entries up to the base, a bounded number
+/// A purge only moves the base in `BoundsRecord`. Later commits remove the entries up to the base, a bounded number
 /// each; until then these are ignored. The entries after the base have no gap and end with the last index in
-/// `GroupRecord`. LMDB has no checksums, so every value has its own (rule D3).
+/// `BoundsRecord`. LMDB has no checksums, so every value has its own (rule D3).
 enum Schema {
     static let version: UInt32 = 2
 
@@ -44,28 +44,16 @@ enum Schema {
         return writer.bytes
     }
 
-    static func hardState(_ group: GroupID) -> [UInt8] { key("hard", group) }
-    static func snapshot(_ group: GroupID) -> [UInt8] { key("snap", group) }
-    static func record(_ group: GroupID) -> [UInt8] { key("raft", group) }
+    static let hardState = key("hard")
+    static let snapshot = key("snap")
+    static let record = key("raft")
+    /// The name of the table of entries.
+    static let entries = "entries-" + hexadecimal(groupNumber)
 
-    static func entries(_ group: GroupID) -> String {
-        "entries-" + hexadecimal(group.rawValue)
-    }
+    /// The keys in the main table that commits write.
+    static var keysOfLog: [[UInt8]] { [hardState, snapshot, record, Array(entries.utf8)] }
 
-    /// Returns the group to which a key of the main table belongs, or nil for other keys.
-    static func group(of key: UnsafeRawBufferPointer) -> GroupID? {
-        if key.count == 8, ["hard", "raft", "snap"].contains(where: { key.starts(with: $0.utf8) }) {
-            return GroupID(rawValue: UInt32(bigEndian: key.loadUnaligned(fromByteOffset: 4, as: UInt32.self)))
-        }
-        let name = String(decoding: key, as: UTF8.self)
-        guard name.hasPrefix("entries-"), let number = UInt32(name.dropFirst(8), radix: 16) else { return nil }
-        let group = GroupID(rawValue: number)
-        return name == entries(group) ? group : nil
-    }
-
-    private static func key(_ tag: String, _ group: GroupID) -> [UInt8] {
-        var key = Array(tag.utf8)
-        withUnsafeBytes(of: group.rawValue.bigEndian) { key.append(contentsOf: $0) }
-        return key
+    private static func key(_ tag: String) -> [UInt8] {
+        Array(tag.utf8) + withUnsafeBytes(of: groupNumber.bigEndian) { Array($0) }
     }
 }

@@ -10,8 +10,8 @@ import RaftTracing
 /// needs room waits for that, or copies itself.
 final class LogCopier: Sendable {
     private struct Waiting: Sendable {
-        /// The groups, each with its changes that are not in LMDB yet.
-        var groups: [GroupID: WaitingGroup]
+        /// The changes that are not in LMDB yet, for readers.
+        var changes: WaitingChanges
         /// Commits that are in the write-ahead log and not in LMDB yet, oldest first.
         var batches: [StorageBatch] = []
         /// The commits before them, which are being copied, or for which LMDB had no room.
@@ -39,8 +39,8 @@ final class LogCopier: Sendable {
 
         var isEmpty: Bool { batches.isEmpty && copying.isEmpty }
 
-        init(_ groups: [GroupID: GroupState], after record: UInt64) {
-            self.groups = groups.mapValues { WaitingGroup($0) }
+        init(_ state: LogState, after record: UInt64) {
+            changes = WaitingChanges(state)
             last = record
             lastCopying = record
             lastCopied = record
@@ -59,7 +59,7 @@ final class LogCopier: Sendable {
         self.lmdb = lmdb
         self.note = note
         self.step = step
-        waiting = Monitor(Waiting(try lmdb.usable().1, after: note.record))
+        waiting = Monitor(Waiting(try lmdb.usable().log, after: note.record))
     }
 
     /// The number of the last commit.
@@ -70,25 +70,22 @@ final class LogCopier: Sendable {
     var room: Int { waiting.withLock { $0.room + $0.roomCopying } }
     /// Whether commits wait because LMDB has no room for them.
     var lacksRoom: Bool { waiting.withLock { $0.lacksRoom } }
-    /// The states of all groups after the last commit.
-    var states: [GroupID: GroupState] { waiting.withLock { $0.groups.mapValues(\.state) } }
 
-    /// Returns the result of `body` for the changes of a group, which is nil for a group without any commit.
-    func read<Result>(_ group: GroupID, _ body: (WaitingGroup?) -> Result) -> Result {
-        waiting.withLock { body($0.groups[group]) }
+    /// Returns the result of `body` for the changes that are not in LMDB yet.
+    func read<Result>(_ body: (WaitingChanges) -> Result) -> Result {
+        waiting.withLock { body($0.changes) }
     }
 
     /// Adds a commit that is durable in the write-ahead log.
     /// - Parameters:
-    ///   - states: The state of the batch's group after each batch.
+    ///   - states: The state of the log after each batch.
     ///   - room: The room in LMDB that the commit needs.
     ///   - blocks: The number of write-ahead log blocks that it fills.
-    func add(_ batches: [StorageBatch], leadingTo states: [GroupState], room: Int, blocks: Int) {
+    func add(_ batches: [StorageBatch], leadingTo states: [LogState], room: Int, blocks: Int) {
         let mustWake = waiting.withLock { waiting in
             waiting.last += 1
             for (batch, state) in zip(batches, states) {
-                waiting.groups[batch.group, default: WaitingGroup(GroupState())]
-                    .add(batch, of: waiting.last, leadingTo: state)
+                waiting.changes.add(batch, of: waiting.last, leadingTo: state)
             }
             waiting.batches += batches
             waiting.room += room
@@ -174,9 +171,9 @@ final class LogCopier: Sendable {
         try copyAll()
         let next = last + 1
         try lmdb.commit(batches, noting: note(through: next))
-        let groups = try lmdb.usable().1
+        let state = try lmdb.usable().log
         waiting.withLock { waiting in
-            waiting.groups = groups.mapValues { WaitingGroup($0) }
+            waiting.changes = WaitingChanges(state)
             waiting.last = next
             waiting.lastCopying = next
             waiting.lastCopied = next
@@ -235,7 +232,7 @@ final class LogCopier: Sendable {
             waiting.lacksRoom = false
             waiting.roomCopying = 0
             waiting.lastCopied = last
-            for group in waiting.groups.keys { waiting.groups[group]?.drop(through: last) }
+            waiting.changes.drop(through: last)
             let due = waiting.actions.prefix { $0.record <= last }
             waiting.actions.removeFirst(due.count)
             return due

@@ -17,8 +17,8 @@ final class SalvagedStorage: CompleteStorage {
 
     var place: StoragePlace? { lmdb.place }
 
-    func recover(_ group: GroupID) throws -> RecoveredGroup {
-        var recovered = try lmdb.recover(group)
+    func recover() throws -> RecoveredLog {
+        var recovered = try lmdb.recover()
         recovered.lostCommits = damage
         return recovered
     }
@@ -28,8 +28,8 @@ final class SalvagedStorage: CompleteStorage {
         try lmdb.commit(batches, noting: WriteAheadLogNote(environment: .random(in: 1...UInt64.max)))
     }
 
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-        try lmdb.entries(of: group, in: range, maxBytes: maxBytes)
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try lmdb.entries(in: range, maxBytes: maxBytes)
     }
 
     func close() { lmdb.close() }

@@ -160,25 +160,17 @@ final class WriteAheadLogStorage: CompleteStorage {
         if let step = options.copyStep, copier.last - copier.lastCopied >= step { _ = try copyIfThereIsRoom() }
     }
 
-    /// Returns the state of the batch's group after each batch.
+    /// Returns the state of the log after each batch.
     /// - Throws: `StorageError` if a batch does not fit. The copy to LMDB then never fails for such a reason.
-    private func check(_ batches: [StorageBatch]) throws -> [GroupState] {
-        var states: [GroupState] = []
+    private func check(_ batches: [StorageBatch]) throws -> [LogState] {
+        var states: [LogState] = []
+        var state = copier.read { $0.state }
         for (position, batch) in batches.enumerated() {
-            let group = batch.group
-            let earlier = batches[..<position]
-            let before =
-                earlier.lastIndex { $0.group == group }.map { states[$0] }
-                ?? copier.read(group) { $0?.state } ?? GroupState()
-            if !batch.entries.isEmpty, before.record.last == .zero {
-                try copier.states.checkRoom(for: group, maximum: options.maximumGroups)
-            }
-            var state = before
             try state.apply(batch) { index in
-                for batch in earlier.reversed() where batch.group == group {
+                for batch in batches[..<position].reversed() {
                     if let id = batch.entries.position(of: index) ?? batch.repairs.position(of: index) { return id }
                 }
-                return try self.position(of: index, in: group)
+                return try self.position(of: index)
             }
             states.append(state)
         }
@@ -186,10 +178,10 @@ final class WriteAheadLogStorage: CompleteStorage {
     }
 
     /// Returns the position of an entry in the log, or nil if the entry is damaged.
-    private func position(of index: LogIndex, in group: GroupID) throws -> LogID? {
-        if let id = copier.read(group, { $0?.position(of: index) }) { return id }
+    private func position(of index: LogIndex) throws -> LogID? {
+        if let id = copier.read({ $0.position(of: index) }) { return id }
         do {
-            return try lmdb.entries(of: group, in: index..<index.next, maxBytes: 1).id(at: 0)
+            return try lmdb.entries(in: index..<index.next, maxBytes: 1).id(at: 0)
         } catch let error as StorageError where error.code == .damaged || error.code == .missing {
             return nil
         }
@@ -232,24 +224,23 @@ final class WriteAheadLogStorage: CompleteStorage {
 
     // MARK: Reading
 
-    func recover(_ group: GroupID) throws -> RecoveredGroup {
-        try lmdb.recover(group, with: copier.read(group) { $0 })
+    func recover() throws -> RecoveredLog {
+        try lmdb.recover(with: copier.read { $0 })
     }
 
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         _ = try lmdb.usable()
         guard !range.isEmpty else { throw StorageError(.misuse, "the range of entries is empty") }
         let first = range.lowerBound
-        let (record, outdatedFrom, waiting) = copier.read(group) { group in
-            let waiting = group?.entries(in: range, maxBytes: maxBytes) ?? .empty
-            return (group?.state.record ?? GroupRecord(), group?.outdatedFrom, waiting)
+        let (record, outdatedFrom, waiting) = copier.read { changes in
+            (changes.state.record, changes.outdatedFrom, changes.entries(in: range, maxBytes: maxBytes))
         }
         guard first > record.base.index, first <= record.last.index else {
-            throw LMDBStorage.missing(first, in: record, of: group)
+            throw LMDBStorage.missing(first, in: record)
         }
         if !waiting.isEmpty { return waiting }
         let end = min(range.upperBound, outdatedFrom ?? record.last.index.next)
-        return try lmdb.entries(of: group, in: first..<max(end, first.next), maxBytes: maxBytes)
+        return try lmdb.entries(in: first..<max(end, first.next), maxBytes: maxBytes)
     }
 
     var place: StoragePlace? {

@@ -39,7 +39,7 @@ extension EventKind {
     @inlinable package static var leaderElected: EventKind {
         EventKind(
             "raft.leader.elected", id: "fe231fb5abfc4434a7d7c1a2f7459fff", level: .info, fields: "peer term",
-            "A leader was elected. The group accepts writes again.")
+            "A leader was elected. The cluster accepts writes again.")
     }
 
     @inlinable package static var leaderLost: EventKind {

@@ -9,7 +9,7 @@ extension EventKind {
     @inlinable package static var messageIgnored: EventKind {
         EventKind(
             "raft.message.ignored", id: "95e625e4dda74c70ac19a8d791835199", level: .debug, fields: "peer reason",
-            "A message was ignored: it is for another group, or its sender is no longer a member.")
+            "A message was ignored: it is for another node, or its sender is no longer a member.")
     }
 
     @inlinable package static var messageRefused: EventKind {

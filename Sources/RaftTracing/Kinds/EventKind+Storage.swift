@@ -9,7 +9,7 @@ extension EventKind {
     @inlinable package static var storageRecovered: EventKind {
         EventKind(
             "raft.storage.recovered", id: "394a0e27df564ed58d0d126fad40d881", level: .info,
-            fields: "term index group path",
+            fields: "term index path",
             "The log and the hard state were read from disk and verified.")
     }
 

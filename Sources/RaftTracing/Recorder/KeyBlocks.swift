@@ -12,7 +12,6 @@ struct KeyBlocks: ~Copyable, @unchecked Sendable {
         "raft.cluster",
         "raft.node",
         "raft.identity",
-        "raft.group",
         "raft.term",
         "raft.role",
         "raft.index",

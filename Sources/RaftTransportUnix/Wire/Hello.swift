@@ -27,9 +27,9 @@ struct Hello: Hashable, Sendable {
         writer.write(processRun.nonce)
         writer.write(processRun.term.rawValue)
         writer.write(processRun.versions)
-        let groups = identity.groups.prefix(Int(UInt16.max))
-        writer.write(UInt16(groups.count))
-        for group in groups { writer.write(group.rawValue) }
+        // Room for Raft groups: their count, and the number of the only one.
+        writer.write(UInt16(1))
+        writer.write(groupNumber)
         let addresses = identity.clientAddresses.prefix(Int(UInt8.max))
         writer.write(UInt8(addresses.count))
         for address in addresses { writer.writeString(address) }
@@ -53,15 +53,14 @@ struct Hello: Hashable, Sendable {
         let processRun = ProcessRun(
             startCounter: try reader.read(), nonce: try reader.read(), term: Term(try reader.readBounded()),
             versions: try reader.readVersions())
-        var groups: [GroupID] = []
-        for _ in 0..<(try reader.read(UInt16.self)) { groups.append(GroupID(rawValue: try reader.read())) }
+        _ = try reader.readRaw(6)  // the room for Raft groups
         var addresses: [String] = []
         for _ in 0..<(try reader.read(UInt8.self)) { addresses.append(try reader.readString()) }
         try reader.finish()
         return Hello(
             identity: NodeIdentity(
                 clusterName: name, cluster: cluster.high == 0 && cluster.low == 0 ? nil : cluster, member: member,
-                groups: groups, clientAddresses: addresses),
+                clientAddresses: addresses),
             expected: expected, processRun: processRun)
     }
 }

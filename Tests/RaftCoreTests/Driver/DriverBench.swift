@@ -34,16 +34,14 @@ final class DriverBench {
         let storage: any LogStorage
         if let marks {
             storage = try marks.open(commitsInstantly: commitsInstantly)
-            _ = try storage.recover(.first)
+            _ = try storage.recover()
         } else {
             storage = self.storage
         }
-        try storage.commit([
-            StorageBatch(group: .first, entries: TestEngine.log([], [membership]), hardState: hard)
-        ])
+        try storage.commit([StorageBatch(entries: TestEngine.log([], [membership]), hardState: hard)])
         var engine = RaftEngine(
-            options: EngineOptions(options), group: .first, hardState: hard,
-            recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(.first), seed: 1)
+            options: EngineOptions(options), hardState: hard,
+            recovered: try (marks.map { try $0.data($0.last) } ?? storage).recover(), seed: 1)
         engine.times.log.stampsAll = MachineRelease(of: machine).usesTime
         var startup = NodeStartup(node: 1, clusterName: "test", options: options)
         startup.tracer = tracer
@@ -78,8 +76,7 @@ final class DriverBench {
 
     func receive(_ message: Message, from sender: UInt64 = 2, trace: TraceContext? = nil) {
         driver.host.received([
-            Envelope(
-                group: .first, from: TestEngine.member(sender), to: engine.member, message: message, trace: trace)
+            Envelope(from: TestEngine.member(sender), to: engine.member, message: message, trace: trace)
         ])
     }
 

@@ -45,7 +45,7 @@ struct FirstCatchUpTests {
         bench.read(.anyAge)
         bench.settle()
         #expect(bench.reads.values.map(\.commands) == [[7, 8]])
-        #expect(try bench.storage.recover(.first).hardState?.commitHint == 4, "a restart knows it too")
+        #expect(try bench.storage.recover().hardState?.commitHint == 4, "a restart knows it too")
     }
 
     @Test("A restart neither makes a node caught up nor takes that away (R8)", arguments: [1, 2] as [LogIndex])
@@ -58,8 +58,8 @@ struct FirstCatchUpTests {
     func damaged() throws {
         let disk = MemoryStorage()
         let hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), term: 1)
-        try disk.commit([StorageBatch(group: .first, entries: TestEngine.log([1]), hardState: hard)])
-        var recovered = try disk.recover(.first)
+        try disk.commit([StorageBatch(entries: TestEngine.log([1]), hardState: hard)])
+        var recovered = try disk.recover()
         recovered.hardState?.commitHint = 9
         let node = try TestEngine(disk: disk, recovered: recovered)
         #expect(node.engine.applySubmitted == 2 && !node.engine.hasCaughtUp)
@@ -89,7 +89,7 @@ struct FirstCatchUpTests {
         bench.lead()
         bench.propose(7)
         bench.settle()
-        #expect(try bench.storage.recover(.first).hardState?.commitHint == 2)
+        #expect(try bench.storage.recover().hardState?.commitHint == 2)
         if isStopped { #expect(bench.stop()) }
         for _ in 0..<100 where !isStopped {
             bench.ring()

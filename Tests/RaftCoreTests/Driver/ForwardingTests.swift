@@ -318,8 +318,7 @@ struct ForwardingTests {
     @Test("A heartbeat keeps its obstacle on the wire (W9)", arguments: ForwardingObstacle.allCases)
     func encoded(obstacle: ForwardingObstacle) throws {
         let heartbeat = Heartbeat(term: 2, stream: 1, previous: .zero, leaderCommit: 0, round: 1, obstacle: obstacle)
-        let envelope = Envelope(
-            group: .first, from: TestEngine.member(2), to: TestEngine.member(1), message: .heartbeat(heartbeat))
+        let envelope = Envelope(from: TestEngine.member(2), to: TestEngine.member(1), message: .heartbeat(heartbeat))
         let bytes = MessageCodec.encode(envelope).head
         #expect(try bytes.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
     }

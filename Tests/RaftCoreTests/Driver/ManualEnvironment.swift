@@ -89,10 +89,10 @@ final class CountingStorage: CompleteStorage {
     }
     func hasRoom(forEntries bytes: Int) throws -> Bool { !isFull }
     func fail(_ error: StorageError?) { state.withLock { $0.failure = error } }
-    func recover(_ group: GroupID) throws -> RecoveredGroup { try memory.recover(group) }
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+    func recover() throws -> RecoveredLog { try memory.recover() }
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         if let failure = state.withLock({ $0.failure }) { throw failure }
-        return try memory.entries(of: group, in: range, maxBytes: maxBytes)
+        return try memory.entries(in: range, maxBytes: maxBytes)
     }
     func commit(_ batches: [StorageBatch]) throws {
         try state.withLock { state in

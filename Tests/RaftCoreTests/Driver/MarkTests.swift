@@ -208,7 +208,7 @@ struct DriverMarkTests {
         for peer in [2, 3] as [NodeID] { bench.driver.host.refusedAsAmnesiac(by: peer, "older") }
         bench.settle()
         #expect(bench.failures.errors.first?.code == .amnesiac && bench.engine.hard.commitHint == 2)
-        let found = try bench.storage.recover(.first)
+        let found = try bench.storage.recover()
         let hard = try #require(found.hardState)
         #expect(hard.member.incarnation > TestEngine.member(1).incarnation && hard.votedFor == nil)
         // Otherwise the next start would report a truncated log.

@@ -102,7 +102,7 @@ struct SlowMachineTests {
     @Test("The entries that a start reads from storage do not block the driver either (P6)")
     func start() throws {
         let storage = CountingStorage()
-        try storage.commit([StorageBatch(group: .first, entries: batch(Array(repeating: 5, count: 10)))])
+        try storage.commit([StorageBatch(entries: batch(Array(repeating: 5, count: 10)))])
         let applier = makeApplier(storage: storage)
         applier.submit(.apply(through: 10, entries: [], waiters: WaiterQueue()))
         #expect(turns(applier.run) == Array(repeating: 10, count: 5) && reports.values.last == 10)

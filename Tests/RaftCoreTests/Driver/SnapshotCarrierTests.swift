@@ -18,11 +18,11 @@ struct SnapshotCarrierTests {
 
         init(_ bytes: [UInt8]) { state = Mutex(State(bytes: bytes)) }
 
-        func create(for group: GroupID) throws -> any SnapshotWriter { throw StorageError(.misuse, "not here") }
-        func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter {
+        func create() throws -> any SnapshotWriter { throw StorageError(.misuse, "not here") }
+        func resume(_ snapshot: Snapshot) throws -> any SnapshotWriter {
             throw StorageError(.misuse, "not here")
         }
-        func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader { Reader(self) }
+        func open(_ snapshot: SnapshotID) throws -> any SnapshotReader { Reader(self) }
 
         final class Reader: SnapshotReader {
             private let store: Store
@@ -64,7 +64,7 @@ struct SnapshotCarrierTests {
             snapshot.checksum = bytes.withUnsafeBytes { SnapshotBody.checksum(0, $0) }
             self.snapshot = snapshot
             let reports = reports
-            carrier = SnapshotCarrier(store: store, group: .first, serialQueue: serialQueue, pace: pace) {
+            carrier = SnapshotCarrier(store: store, serialQueue: serialQueue, pace: pace) {
                 [snapshot] report in
                 let line: String
                 switch report {
@@ -127,7 +127,7 @@ struct SnapshotCarrierTests {
     @Test("A body is open only while a peer receives it (D4)")
     func closed() throws {
         let bench = Bench()
-        bench.carrier.submit(.keep(bench.snapshot.id, try bench.store.open(bench.snapshot.id, of: .first)))
+        bench.carrier.submit(.keep(bench.snapshot.id, try bench.store.open(bench.snapshot.id)))
         #expect(bench.read(at: 0) == ["0: 40"] && bench.store.state.withLock { $0.open } == 1)
         bench.carrier.submit(.close(bench.snapshot.id))
         bench.serialQueue.run()

@@ -160,7 +160,7 @@ struct StatisticsTests {
         let serialQueue = ManualQueue()
         let clock = Mutex<UInt64>(0)
         let writer = StorageWriter(
-            storage: storage, serialQueue: serialQueue, group: .first, options: EngineOptions(),
+            storage: storage, serialQueue: serialQueue, options: EngineOptions(),
             clock: {
                 clock.withLock { time in
                     time += 1500
@@ -170,14 +170,14 @@ struct StatisticsTests {
         var hard = HardState(cluster: TestEngine.cluster, member: TestEngine.member(1), term: 1)
         for term in 1...3 as ClosedRange<UInt64> {
             hard.term = Term(term)
-            var batches = [StorageBatch(group: .first, hardState: hard)]
+            var batches = [StorageBatch(hardState: hard)]
             var ids = [WriteID(rawValue: term)]
             writer.submit(&batches, &ids)
             serialQueue.run()
         }
         #expect(writer.durations.count == 3 && writer.durations.sum == 3 * 1500)
         storage.fail(StorageError(.io, "the disk is gone"))
-        var batches = [StorageBatch(group: .first, hardState: hard)]
+        var batches = [StorageBatch(hardState: hard)]
         var ids = [WriteID(rawValue: 4)]
         writer.submit(&batches, &ids)
         serialQueue.run()

@@ -29,7 +29,7 @@ struct WriteSequenceTests {
     private func entries(_ first: LogIndex, _ count: Int, after: LogIndex? = nil) -> StorageBatch {
         var builder = EntryBatchBuilder(firstIndex: first)
         for _ in 0..<count { TestEngine.append(1, to: &builder) }
-        return StorageBatch(group: .first, truncateAfter: after, entries: builder.finish(), hardState: hard(commit: 9))
+        return StorageBatch(truncateAfter: after, entries: builder.finish(), hardState: hard(commit: 9))
     }
 
     private func hard(commit: LogIndex) -> HardState {
@@ -41,7 +41,7 @@ struct WriteSequenceTests {
     )
     func hardStates() throws {
         var bench = Bench()
-        let vote = StorageBatch(group: .first, hardState: hard(commit: 7))
+        let vote = StorageBatch(hardState: hard(commit: 7))
         let outcome = try bench.write(entries(5, 2), vote, entries(7, 1))
         #expect(outcome.persisted == [2] && outcome.refused == [1, 3])
         #expect(bench.commits.map { $0.map(\.hardState?.commitHint) } == [[4]])
@@ -66,7 +66,7 @@ struct WriteSequenceTests {
     func snapshots() throws {
         var bench = Bench()
         _ = try bench.write(entries(5, 2))
-        let purge = StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: 8))
+        let purge = StorageBatch(purgeThrough: LogID(term: 1, index: 8))
         #expect(try bench.write(purge).persisted == [2])
         bench.isFull = false
         #expect(try bench.write(entries(9, 1, after: 8)).persisted == [3])
@@ -76,7 +76,7 @@ struct WriteSequenceTests {
     func repairs() throws {
         var bench = Bench()
         func repairs(_ first: LogIndex) -> StorageBatch {
-            StorageBatch(group: .first, repairs: entries(first, 2).entries, hardState: hard(commit: 1))
+            StorageBatch(repairs: entries(first, 2).entries, hardState: hard(commit: 1))
         }
         var outcome = try bench.write(repairs(3), entries(5, 2))
         #expect(outcome.persisted == [1] && outcome.refused == [2])
@@ -93,7 +93,7 @@ struct WriteSequenceTests {
         var bench = Bench()
         #expect(throws: StorageError.self) {
             _ = try bench.sequence.write(
-                [StorageBatch(group: .first, hardState: hard(commit: 1))], [WriteID(rawValue: 1)]
+                [StorageBatch(hardState: hard(commit: 1))], [WriteID(rawValue: 1)]
             ) { _ in throw StorageError(.full, "no space") }
         }
         #expect(throws: StorageError.self) {

@@ -112,8 +112,8 @@ struct FollowingTests {
         let snapshot = Snapshot(
             last: base, cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: id(1, 1), membership: TestEngine.three), size: 12)
-        try disk.snapshots?.create(for: .first).finish(as: snapshot)
-        try disk.commit([StorageBatch(group: .first, snapshot: snapshot, purgeThrough: base, hardState: hard)])
+        try disk.snapshots?.create().finish(as: snapshot)
+        try disk.commit([StorageBatch(snapshot: snapshot, purgeThrough: base, hardState: hard)])
         return try TestEngine(disk: disk)
     }
 

@@ -132,7 +132,7 @@ struct FormationTests {
             pristine.step(
                 .received(
                     Envelope(
-                        group: .first, from: TestEngine.member(2), to: Member(id: 1, incarnation: incarnation),
+                        from: TestEngine.member(2), to: Member(id: 1, incarnation: incarnation),
                         message: .adopt(Adopt(cluster: other)))))
         }
         #expect(pristine.engine.hard.cluster == nil)

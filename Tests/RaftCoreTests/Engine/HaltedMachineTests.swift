@@ -182,8 +182,7 @@ struct HaltedMachineTests {
     func requestOnWire(isCopy: Bool) throws {
         var reply = HeartbeatReply(term: 2, stream: 1, round: 1, hasMatch: true, accepted: 5, matched: 5)
         reply.request = isCopy ? .copy(through: 4) : .endSwitch(3)
-        let envelope = Envelope(
-            group: .first, from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeatReply(reply))
+        let envelope = Envelope(from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeatReply(reply))
         #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
     }
 

@@ -210,8 +210,7 @@ struct LogTimeTests {
     func wire(obstacle: ForwardingObstacle?) throws {
         let heartbeat = Heartbeat(
             term: 2, stream: 1, previous: .zero, leaderCommit: .zero, round: 1, obstacle: obstacle, time: 12345)
-        let envelope = Envelope(
-            group: .first, from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeat(heartbeat))
+        let envelope = Envelope(from: TestEngine.member(1), to: TestEngine.member(2), message: .heartbeat(heartbeat))
         #expect(try MessageCodec.encode(envelope).head.withUnsafeBytes { try MessageCodec.decode($0) } == envelope)
     }
 }

@@ -305,7 +305,7 @@ struct MembershipChangeTests {
                     leader.step(
                         .received(
                             Envelope(
-                                group: .first, from: next, to: leader.engine.member,
+                                from: next, to: leader.engine.member,
                                 message: leader.matched(leader.engine.log.last.index, by: 3)))
                     ).outcomes
             }

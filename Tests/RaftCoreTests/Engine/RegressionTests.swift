@@ -49,7 +49,7 @@ struct RegressionTests {
         let reply = Message.appendReply(
             AppendReply(term: Term(term.rawValue + 7), stream: 0, sequence: 0, outcome: .matched(0)))
         for from in [Member(id: 9, incarnation: 1), Member(id: 2, incarnation: 101)] {
-            leader.step(.received(Envelope(group: .first, from: from, to: leader.engine.member, message: reply)))
+            leader.step(.received(Envelope(from: from, to: leader.engine.member, message: reply)))
             #expect(leader.engine.term == term && leader.engine.role == .leader)
         }
         leader.receive(reply, from: 2)

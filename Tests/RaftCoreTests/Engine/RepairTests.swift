@@ -17,14 +17,14 @@ struct RepairTests {
         let log = TestEngine.log(terms)
         let hard = HardState(
             cluster: TestEngine.cluster, member: TestEngine.member(1), term: terms.last ?? 1, commitHint: commit)
-        try disk.commit([StorageBatch(group: .first, entries: log, hardState: hard)])
+        try disk.commit([StorageBatch(entries: log, hardState: hard)])
         return try TestEngine(disk: disk, recovered: recover(log, at: indices, hard, vouches: vouches))
     }
 
     private func recover(
         _ log: EntryBatch, at indices: Set<LogIndex>, _ hard: HardState? = nil, snapshot: Snapshot? = nil,
         vouches: Bool = true
-    ) throws -> RecoveredGroup {
+    ) throws -> RecoveredLog {
         var recovery = LogRecovery()
         for position in 0..<log.count {
             if indices.contains(recovery.next) {
@@ -152,7 +152,7 @@ struct RepairTests {
         tail.vouch(for: Self.id(6, 3))
         recovered.damage = tail
         let disk = MemoryStorage()
-        try disk.commit([StorageBatch(group: .first, entries: log, hardState: hard)])
+        try disk.commit([StorageBatch(entries: log, hardState: hard)])
         for (last, isGranted) in [(Self.id(6, 3), false), (Self.id(4, 5), true)] {
             var voter = try TestEngine(disk: disk, recovered: recovered)
             let effects = voter.receive(asks(voter, for: last)) + voter.persist()
@@ -219,9 +219,9 @@ struct RepairTests {
         let snapshot = Snapshot(last: Self.id(5, 1), cluster: TestEngine.cluster, configuration: configuration)
         let hard = HardState(
             cluster: TestEngine.cluster, member: TestEngine.member(1), term: 1, commitHint: 6)
-        let recovered = RecoveredGroup(hardState: hard, terms: terms, snapshot: snapshot).losing(snapshot, "gone")
+        let recovered = RecoveredLog(hardState: hard, terms: terms, snapshot: snapshot).losing(snapshot, "gone")
         let disk = MemoryStorage()
-        try disk.commit([StorageBatch(group: .first, hardState: hard)])
+        try disk.commit([StorageBatch(hardState: hard)])
         var follower = try TestEngine(disk: disk, recovered: recovered)
         #expect(follower.engine.log.last == .zero && follower.engine.log.damage?.last == Self.id(7, 1))
         for message in [follower.append(1, after: .zero, [1]), follower.append(1, after: Self.id(7, 1))] {
@@ -263,7 +263,7 @@ struct RepairTests {
         let recovered = try recover(log, at: [], hard).losing(snapshot, "gone")
         #expect(recovered.damage == nil && recovered.snapshot == nil)
         let disk = MemoryStorage()
-        try disk.commit([StorageBatch(group: .first, entries: log, hardState: hard)])
+        try disk.commit([StorageBatch(entries: log, hardState: hard)])
         var options = RaftOptions()
         options.snapshotEntries = step
         var follower = try TestEngine(disk: disk, recovered: recovered, options: options)
@@ -382,7 +382,7 @@ struct RepairTests {
         for (indices, promise) in [([], 0), ([], 150), ([3], 0), ([3], 150)] as [(Set<LogIndex>, UInt64)] {
             hard.largestPromise = promise * 1_000_000
             let disk = MemoryStorage()
-            try disk.commit([StorageBatch(group: .first, entries: log, hardState: hard)])
+            try disk.commit([StorageBatch(entries: log, hardState: hard)])
             var voter = try TestEngine(disk: disk, recovered: recover(log, at: indices, hard))
             let effects = voter.receive(asks(voter, for: Self.id(9, 2), isPreVote: true)) + voter.persist()
             #expect(effects.voteReplies.map(\.isGranted) == [promise == 0], "\(indices), \(promise) ms")
@@ -477,7 +477,7 @@ struct RepairTests {
         // This is the state that a restart finds.
         var terms = TermRuns(base: Self.id(4, 3))
         terms.append(term: 5, count: 2)
-        let rest = RecoveredGroup(hardState: effects.writes.last?.hardState, terms: terms, snapshot: offered)
+        let rest = RecoveredLog(hardState: effects.writes.last?.hardState, terms: terms, snapshot: offered)
             .settingApart(after: 4)
         #expect(rest.terms.last == Self.id(4, 3) && rest.damage?.last == Self.id(6, 5) && rest.fault != nil)
     }
@@ -491,7 +491,7 @@ struct RepairTests {
         #expect(behind.terms.last == Self.id(4, 3) && behind.damage?.firstIndex == 5)
         #expect(behind.damage?.spans.map(\.term) == [5, nil, 5] && behind.damage?.last == Self.id(7, 5))
         let disk = MemoryStorage()
-        try disk.commit([StorageBatch(group: .first, entries: log, hardState: hard)])
+        try disk.commit([StorageBatch(entries: log, hardState: hard)])
         var before = try TestEngine(disk: disk, recovered: recover(log, at: [3], hard))
         #expect(before.engine.log.damage?.firstIndex == 3)
         before.receive(before.append(6, after: Self.id(2, 1), [1]), from: 3)

@@ -101,7 +101,7 @@ struct ReturningTests {
         var node = try TestEngine(3, log: [1])
         var hard = node.engine.hard
         hard.beginNewIncarnation(as: 500)
-        try node.disk.commit([StorageBatch(group: .first, hardState: hard)])
+        try node.disk.commit([StorageBatch(hardState: hard)])
         node = try TestEngine(disk: node.disk)
         #expect(node.engine.member == Self.later && node.engine.hard.votedFor == nil)
         for _ in 0..<10 { #expect(node.deadline().voteRequests.isEmpty) }
@@ -154,10 +154,7 @@ struct ReturningTests {
         #expect(told(leader.beat([2])) == [TestEngine.member(3).incarnation])
         #expect(leader.step(.connected(Self.later)).queries.count == 1)
         let answer = FormationAnswer(nonce: try #require(leader.engine.change?.nonce), cluster: nil)
-        leader.step(
-            .received(
-                Envelope(
-                    group: .first, from: Self.later, to: leader.engine.member, message: .formationAnswer(answer))))
+        leader.step(.received(Envelope(from: Self.later, to: leader.engine.member, message: .formationAnswer(answer))))
         #expect(leader.engine.membership.slot(of: Self.later) != nil)
     }
 
@@ -190,8 +187,7 @@ struct ReturningTests {
         var leader = try TestEngine.leader()
         leader.beat([2], times: 8)
         let question = Message.formationQuery(FormationQuery(nonce: 4))
-        let effects = leader.step(
-            .received(Envelope(group: .first, from: Self.outdated, to: leader.engine.member, message: question)))
+        let effects = leader.step(.received(Envelope(from: Self.outdated, to: leader.engine.member, message: question)))
         let highest = TestEngine.member(3).incarnation
         #expect(effects.contents.first == .outdatedIncarnation(OutdatedIncarnation(highest: highest, answers: 4)))
     }
@@ -200,8 +196,7 @@ struct ReturningTests {
     func answersOutdated() throws {
         var member = try TestEngine(1)
         let question = Message.formationQuery(FormationQuery(nonce: 4))
-        let effects = member.step(
-            .received(Envelope(group: .first, from: Self.outdated, to: member.engine.member, message: question)))
+        let effects = member.step(.received(Envelope(from: Self.outdated, to: member.engine.member, message: question)))
         #expect(effects.contents == [.formationAnswer(FormationAnswer(nonce: 4, cluster: TestEngine.cluster))])
     }
 
@@ -217,7 +212,7 @@ struct ReturningTests {
         #expect(member.engine.member == TestEngine.member(3) && member.writes.isEmpty)
 
         hard.beginNewIncarnation(as: 500)
-        try member.disk.commit([StorageBatch(group: .first, hardState: hard)])
+        try member.disk.commit([StorageBatch(hardState: hard)])
         var later = try TestEngine(disk: member.disk)
         later.receive(message(to: later))
         later.persist()

@@ -173,8 +173,7 @@ struct SwitchTests {
         let earlier = Member(id: 2, incarnation: 101)
         let request = Message.voteRequest(
             VoteRequest(term: 9, round: 1, isPreVote: false, last: TestEngine.id(9, 8)))
-        voter.step(
-            .received(Envelope(group: .first, from: earlier, to: voter.engine.member, message: request)))
+        voter.step(.received(Envelope(from: earlier, to: voter.engine.member, message: request)))
         return voter.engine.term == 1
     }
 

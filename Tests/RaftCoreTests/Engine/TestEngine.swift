@@ -63,40 +63,40 @@ struct TestEngine {
             cluster: Self.cluster, member: Self.member(id), term: term ?? terms.last ?? 1,
             votedFor: votedFor.map(Self.member), commitHint: commit, largestPromise: promise)
         let disk = MemoryStorage()
-        try disk.commit([StorageBatch(group: .first, entries: log, hardState: hard)])
+        try disk.commit([StorageBatch(entries: log, hardState: hard)])
         try self.init(disk: disk, seed: seed, versions: versions, options: options)
     }
 
     /// Starts a node without a cluster.
     init(pristine id: UInt64, seed: UInt64 = 1, versions: Versions = .first) throws {
         let disk = MemoryStorage()
-        try disk.commit([StorageBatch(group: .first, hardState: HardState(member: Self.member(id)))])
+        try disk.commit([StorageBatch(hardState: HardState(member: Self.member(id)))])
         try self.init(disk: disk, seed: seed, versions: versions)
     }
 
     /// Starts a node with the contents of `disk`, which include a hard state.
     /// - Parameter recovered: The result of the recovery, if it differs from the contents of the disk.
     init(
-        disk: MemoryStorage, recovered: RecoveredGroup? = nil, seed: UInt64 = 1, versions: Versions = .first,
+        disk: MemoryStorage, recovered: RecoveredLog? = nil, seed: UInt64 = 1, versions: Versions = .first,
         options: RaftOptions = RaftOptions()
     ) throws {
         self.disk = disk
-        let recovered = try recovered ?? disk.recover(.first)
+        let recovered = try recovered ?? disk.recover()
         guard var hardState = recovered.hardState else { preconditionFailure("the disk of a test has no hard state") }
         hardState.startCounter += 1
-        try disk.commit([StorageBatch(group: .first, hardState: hardState)])
+        try disk.commit([StorageBatch(hardState: hardState)])
         engine = RaftEngine(
-            options: EngineOptions(options), group: .first, hardState: hardState, recovered: recovered,
+            options: EngineOptions(options), hardState: hardState, recovered: recovered,
             versions: versions, seed: seed)
         step(.started)
     }
 
     /// The hard state on the disk.
-    var durableState: HardState? { (try? disk.recover(.first))?.hardState }
+    var durableState: HardState? { (try? disk.recover())?.hardState }
 
     /// Returns the entries in this range from storage. It may return fewer.
     func stored(from first: LogIndex, through last: LogIndex) -> EntryBatch {
-        (try? disk.entries(of: .first, in: first..<last.next, maxBytes: .max)) ?? .empty
+        (try? disk.entries(in: first..<last.next, maxBytes: .max)) ?? .empty
     }
 
     // MARK: Inputs
@@ -127,9 +127,7 @@ struct TestEngine {
 
     @discardableResult
     mutating func receive(_ message: Message, from sender: UInt64 = 2) -> Effects {
-        step(
-            .received(
-                Envelope(group: .first, from: Self.member(sender), to: engine.member, message: message)))
+        step(.received(Envelope(from: Self.member(sender), to: engine.member, message: message)))
     }
 
     /// Finishes the first `count` writes.

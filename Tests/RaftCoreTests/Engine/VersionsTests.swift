@@ -164,7 +164,7 @@ struct VersionsTests {
     func longestName() throws {
         let versions = Versions(machine: 1, name: String(repeating: "n", count: MembershipCodec.maximumNameBytes))
         let envelope = Envelope(
-            group: .first, from: TestEngine.member(1), to: TestEngine.member(2),
+            from: TestEngine.member(1), to: TestEngine.member(2),
             message: .formationAnswer(FormationAnswer(nonce: 1, cluster: TestEngine.cluster, versions: versions)))
         let head = MessageCodec.encode(envelope).head
         // A trace context has at most 25 bytes.

@@ -71,8 +71,7 @@ struct VotingTests {
     func votesAreForIncarnations() throws {
         var voter = try TestEngine(term: 5, votedFor: 2)
         let reborn = Member(id: 2, incarnation: 999)
-        let effects = voter.step(
-            .received(Envelope(group: .first, from: reborn, to: voter.engine.member, message: Self.request(5))))
+        let effects = voter.step(.received(Envelope(from: reborn, to: voter.engine.member, message: Self.request(5))))
         #expect(effects.voteReplies.map(\.isGranted) == [false])
     }
 

@@ -90,7 +90,7 @@ struct LogTests {
 
     @Test("Recovery finds gaps, decreasing terms and damage, and reports the first problem (D3, L7)")
     func recovery() throws {
-        func recover(_ entries: [EntryBatch]) throws -> RecoveredGroup {
+        func recover(_ entries: [EntryBatch]) throws -> RecoveredLog {
             var recovery = LogRecovery()
             for entry in entries { try entry.withUnsafeBytes { try recovery.visit($0) } }
             return recovery.finish(hardState: nil)
@@ -120,7 +120,7 @@ struct LogTests {
     @Test("A log that does not end where the storage says is damaged at its end, or is refused (D3)")
     func vouchedEnd() throws {
         let entries = Self.batch([1, 2, 2])
-        func recover(last: LogID) throws -> RecoveredGroup {
+        func recover(last: LogID) throws -> RecoveredLog {
             var recovery = LogRecovery()
             for position in 0..<entries.count {
                 try entries.withUnsafeBytes(ofEntryAt: position) { try recovery.visit($0) }

@@ -12,7 +12,7 @@ struct OpeningTests {
     /// Returns a log with a configuration, an entry in this condition, and one more entry.
     private func damaged(
         _ membership: Membership, _ kind: EntryKind = .command, fate: Fate = .whole, provenThrough: LogIndex = .zero
-    ) throws -> RecoveredGroup {
+    ) throws -> RecoveredLog {
         var builder = EntryBatchBuilder(firstIndex: 1)
         TestEngine.append(membership, term: 1, to: &builder)
         if kind == .configuration {
@@ -64,7 +64,7 @@ struct OpeningTests {
             last: LogID(term: 1, index: 5), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.membership([1])),
             size: 3)
-        let lost = RecoveredGroup(terms: TermRuns(base: snapshot.last), snapshot: snapshot).losing(snapshot, "gone")
+        let lost = RecoveredLog(terms: TermRuns(base: snapshot.last), snapshot: snapshot).losing(snapshot, "gone")
         #expect(throws: StorageError.self) { try NodeStartup.checkForOtherMembers(lost, 1) }
     }
 
@@ -72,13 +72,13 @@ struct OpeningTests {
         let error: StorageError
         init(_ error: StorageError) { self.error = error }
         var snapshots: (any SnapshotStore)? { self }
-        func recover(_ group: GroupID) throws -> RecoveredGroup { throw error }
+        func recover() throws -> RecoveredLog { throw error }
         func commit(_ batches: [StorageBatch]) throws { throw error }
-        func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch { throw error }
+        func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch { throw error }
         func close() {}
-        func create(for group: GroupID) throws -> any SnapshotWriter { throw error }
-        func resume(_ snapshot: Snapshot, for group: GroupID) throws -> any SnapshotWriter { throw error }
-        func open(_ snapshot: SnapshotID, of group: GroupID) throws -> any SnapshotReader { throw error }
+        func create() throws -> any SnapshotWriter { throw error }
+        func resume(_ snapshot: Snapshot) throws -> any SnapshotWriter { throw error }
+        func open(_ snapshot: SnapshotID) throws -> any SnapshotReader { throw error }
     }
 
     @Test("A snapshot with a missing, incomplete or unreadable body counts as lost, and the node starts (D3)")
@@ -86,7 +86,7 @@ struct OpeningTests {
         let snapshot = Snapshot(
             last: LogID(term: 1, index: 1), cluster: TestEngine.cluster,
             configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three), size: 3)
-        let found = RecoveredGroup(terms: TermRuns(base: snapshot.last), snapshot: snapshot)
+        let found = RecoveredLog(terms: TermRuns(base: snapshot.last), snapshot: snapshot)
         for code in [StorageError.Code.damaged, .missing, .io] {
             let rest = try NodeStartup.checkSnapshot(of: found, in: Unreadable(StorageError(code, "bad disk"))) {}
             #expect(rest.snapshot == nil && rest.lostSnapshot == 1 && rest.fault == "bad disk")

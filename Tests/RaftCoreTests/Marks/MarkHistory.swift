@@ -99,13 +99,13 @@ final class MarkHistory: Sendable {
             self.history = history
             self.commitsInstantly = commitsInstantly
         }
-        func recover(_ group: GroupID) throws -> RecoveredGroup { try data.recover(group) }
+        func recover() throws -> RecoveredLog { try data.recover() }
         func commit(_ batches: [StorageBatch]) throws {
             try history?.commit(batches)
             try data.commit(batches)
         }
-        func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-            try data.entries(of: group, in: range, maxBytes: maxBytes)
+        func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+            try data.entries(in: range, maxBytes: maxBytes)
         }
         func close() {}
     }

@@ -48,7 +48,7 @@ struct MarkHistoryTests {
         private func start() throws {
             model = models[models.count - 1]
             storage = try history.open()
-            let recovered = try storage.recover(.first)
+            let recovered = try storage.recover()
             #expect(recovered.terms.last.index.rawValue == UInt64(model.log.count))
             model.start += 1
             try commit { _ in }
@@ -67,7 +67,7 @@ struct MarkHistoryTests {
         private func commit(_ fill: (inout [StorageBatch]) throws -> Void) throws {
             var batches: [StorageBatch] = []
             try fill(&batches)
-            if batches.isEmpty || chance(30) { batches.append(StorageBatch(group: .first, hardState: hard)) }
+            if batches.isEmpty || chance(30) { batches.append(StorageBatch(hardState: hard)) }
             batches[batches.count - 1].hardState = hard
             let before = models[models.count - 1]
             // The images show which step of the commit made the data durable.
@@ -135,7 +135,7 @@ struct MarkHistoryTests {
             let isConflict = common < model.log.count
             model.log = model.log[..<common] + fresh
             return StorageBatch(
-                group: .first, truncateAfter: isConflict ? LogIndex(UInt64(common)) : nil,
+                truncateAfter: isConflict ? LogIndex(UInt64(common)) : nil,
                 entries: MarkedStorageTests.entries(fresh.map { Term($0) }, from: LogIndex(UInt64(common + 1))))
         }
     }
@@ -149,13 +149,13 @@ struct MarkHistoryTests {
         let images = node.history.images
         try #require(images.count == node.models.count, "seed \(seed)")
 
-        var recovered: [RecoveredGroup] = []
+        var recovered: [RecoveredLog] = []
         for (step, image) in images.enumerated() {
-            let result = Result { try MarkHistory.open(node.history.data(image), mark: image.mark).recover(.first) }
+            let result = Result { try MarkHistory.open(node.history.data(image), mark: image.mark).recover() }
             switch result {
-            case .success(let group):
-                #expect(group.amnesia == nil, "seed \(seed): a crash after step \(step) counts as lost data")
-                recovered.append(group)
+            case .success(let found):
+                #expect(found.amnesia == nil, "seed \(seed): a crash after step \(step) counts as lost data")
+                recovered.append(found)
             case .failure(let error):
                 Issue.record("seed \(seed): the data cannot be read after a crash at step \(step): \(error)")
                 return

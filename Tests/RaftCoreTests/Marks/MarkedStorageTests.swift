@@ -31,10 +31,8 @@ struct MarkedStorageTests {
     private func begun() throws -> (MarkHistory, MarkedStorage) {
         let history = MarkHistory()
         let storage = try history.open()
-        _ = try storage.recover(.first)
-        try storage.commit([
-            StorageBatch(group: .first, entries: Self.entries([1, 4, 4], from: 1), hardState: Self.hard(1, 4))
-        ])
+        _ = try storage.recover()
+        try storage.commit([StorageBatch(entries: Self.entries([1, 4, 4], from: 1), hardState: Self.hard(1, 4))])
         return (history, storage)
     }
 
@@ -43,7 +41,7 @@ struct MarkedStorageTests {
         let (history, storage) = try begun()
         #expect(try Self.mark(history.last) == NodeMark(Self.hard(1, 4), last: TestEngine.id(3, 4)))
         for hard in [Self.hard(1, 5), Self.hard(1, 5, votedFor: 2), Self.hard(2, 5, votedFor: 2)] {
-            try storage.commit([StorageBatch(group: .first, hardState: hard)])
+            try storage.commit([StorageBatch(hardState: hard)])
             #expect(try Self.mark(history.last) == NodeMark(hard, last: TestEngine.id(3, 4)))
             // The data is written first, then the mark.
             let images = history.images.suffix(2)
@@ -54,7 +52,7 @@ struct MarkedStorageTests {
     /// Expects that no data counts as lost after a crash at any step.
     static func checkCrashes(_ history: MarkHistory) throws {
         for (step, image) in history.images.enumerated() {
-            let recovered = try MarkHistory.open(history.data(image), mark: image.mark).recover(.first)
+            let recovered = try MarkHistory.open(history.data(image), mark: image.mark).recover()
             #expect(recovered.amnesia == nil, "a crash after step \(step) counts as lost data")
         }
     }
@@ -67,9 +65,7 @@ struct MarkedStorageTests {
         #expect(history.images.count == steps)
         for index in 4...9 {
             try storage.commit([
-                StorageBatch(
-                    group: .first, entries: Self.entries([4], from: LogIndex(UInt64(index))), hardState: Self.hard(1, 4)
-                )
+                StorageBatch(entries: Self.entries([4], from: LogIndex(UInt64(index))), hardState: Self.hard(1, 4))
             ])
         }
         #expect(history.images.count == steps + 6)
@@ -83,13 +79,11 @@ struct MarkedStorageTests {
     @Test("An ordinary commit does not wait for a refresh of the mark (M10)")
     func besideRefresh() throws {
         let (history, storage) = try begun()
-        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 4))])
+        try storage.commit([StorageBatch(entries: Self.entries([4], from: 4))])
         let before = history.images.count
         // The commit runs on the thread that writes the mark. If it waited for the mark, it would never return.
         history.duringNextMark {
-            try storage.commit([
-                StorageBatch(group: .first, entries: Self.entries([4], from: 5), hardState: Self.hard(1, 4))
-            ])
+            try storage.commit([StorageBatch(entries: Self.entries([4], from: 5), hardState: Self.hard(1, 4))])
         }
         try storage.refresh()
         let steps = try history.images[before...].map { ($0.batches, try Self.mark($0)?.last) }
@@ -104,11 +98,11 @@ struct MarkedStorageTests {
         arguments: [true, false])
     func afterRefresh(isTruncation: Bool) async throws {
         let (history, storage) = try begun()
-        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 4))])
+        try storage.commit([StorageBatch(entries: Self.entries([4], from: 4))])
         let batch =
             isTruncation
-            ? StorageBatch(group: .first, truncateAfter: 1, entries: Self.entries([3], from: 2))
-            : StorageBatch(group: .first, hardState: Self.hard(1, 5, votedFor: 2))
+            ? StorageBatch(truncateAfter: 1, entries: Self.entries([3], from: 2))
+            : StorageBatch(hardState: Self.hard(1, 5, votedFor: 2))
         let worker = ThreadQueue(name: "commits")
         let hasReturned = Atomic(false)
         history.duringNextMark {
@@ -135,19 +129,16 @@ struct MarkedStorageTests {
     func failedCommit() throws {
         let (history, storage) = try begun()
         // The mark is behind the data, and is updated when the process ends.
-        try storage.commit([
-            StorageBatch(group: .first, entries: Self.entries([4], from: 4), hardState: Self.hard(1, 4))
-        ])
+        try storage.commit([StorageBatch(entries: Self.entries([4], from: 4), hardState: Self.hard(1, 4))])
         history.failNextSync()
         #expect(throws: StorageError.self) {
             try storage.commit([
-                StorageBatch(
-                    group: .first, truncateAfter: 1, entries: Self.entries([5], from: 2), hardState: Self.hard(1, 5))
+                StorageBatch(truncateAfter: 1, entries: Self.entries([5], from: 2), hardState: Self.hard(1, 5))
             ])
         }
         storage.close()
         // The data is on disk although the write reported an error.
-        let recovered = try history.open().recover(.first)
+        let recovered = try history.open().recover()
         #expect(recovered.terms.last == TestEngine.id(2, 5))
     }
 
@@ -156,8 +147,7 @@ struct MarkedStorageTests {
         let (history, storage) = try begun()
         let before = history.images.count
         try storage.commit([
-            StorageBatch(
-                group: .first, truncateAfter: 1, entries: Self.entries([3], from: 2), hardState: Self.hard(1, 5))
+            StorageBatch(truncateAfter: 1, entries: Self.entries([3], from: 2), hardState: Self.hard(1, 5))
         ])
         let steps = try history.images[before...].map { ($0.batches, try Self.mark($0)?.last) }
         #expect(steps.map(\.0) == [1, 2, 2])
@@ -165,7 +155,7 @@ struct MarkedStorageTests {
         try Self.checkCrashes(history)
         // Restore the earlier data without the node's knowledge.
         let old = history.images[before - 1]
-        let amnesia = try MarkHistory.open(history.data(old), mark: history.last.mark).recover(.first).amnesia
+        let amnesia = try MarkHistory.open(history.data(old), mark: history.last.mark).recover().amnesia
         let mark = try Self.mark(history.last)
         #expect(amnesia?.error.code == .amnesiac && amnesia?.mark == mark)
     }
@@ -180,30 +170,29 @@ struct MarkedStorageTests {
         for round in 5...7 as ClosedRange<UInt64> {
             later.term = Term(round)
             try storage.commit([
-                StorageBatch(
-                    group: .first, truncateAfter: 2, entries: Self.entries([Term(round)], from: 3), hardState: later)
+                StorageBatch(truncateAfter: 2, entries: Self.entries([Term(round)], from: 3), hardState: later)
             ])
             try storage.refresh()
             #expect(try Self.mark(history.last) == former)
         }
         // After a restart, the mark still describes the former incarnation until `adopt` is called.
         let again = try history.open()
-        #expect(try again.recover(.first).amnesia == nil)
-        try again.commit([StorageBatch(group: .first, hardState: later)])
+        #expect(try again.recover().amnesia == nil)
+        try again.commit([StorageBatch(hardState: later)])
         #expect(try Self.mark(history.last) == former)
         again.adopt()
-        try again.commit([StorageBatch(group: .first, hardState: later)])
+        try again.commit([StorageBatch(hardState: later)])
         #expect(try Self.mark(history.last) == NodeMark(later, last: TestEngine.id(3, 7)))
     }
 
     @Test("A truncation above the marked entry needs no write of the mark before it (M10)")
     func cutAbove() throws {
         let (history, storage) = try begun()
-        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4, 4], from: 4))])
+        try storage.commit([StorageBatch(entries: Self.entries([4, 4], from: 4))])
         let before = history.images.count
         try storage.commit([
-            StorageBatch(group: .first, truncateAfter: 4, entries: Self.entries([4], from: 5)),
-            StorageBatch(group: .first, truncateAfter: 3, entries: Self.entries([4], from: 4)),
+            StorageBatch(truncateAfter: 4, entries: Self.entries([4], from: 5)),
+            StorageBatch(truncateAfter: 3, entries: Self.entries([4], from: 4)),
         ])
         #expect(history.images.count == before + 1)
         try storage.refresh()
@@ -215,25 +204,25 @@ struct MarkedStorageTests {
         let (history, storage) = try begun()
         history.failMarks(StorageError(.io, "no disk for the mark"))
         #expect(throws: StorageError.self) {
-            try storage.commit([StorageBatch(group: .first, hardState: Self.hard(1, 5, votedFor: 2))])
+            try storage.commit([StorageBatch(hardState: Self.hard(1, 5, votedFor: 2))])
         }
         history.failMarks(nil)
         #expect(throws: StorageError.self) {
-            try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 4))])
+            try storage.commit([StorageBatch(entries: Self.entries([4], from: 4))])
         }
         // The vote is durable, but no candidate received it.
-        _ = try history.open().recover(.first)
+        _ = try history.open().recover()
     }
 
     @Test("Without room, the mark may lack the last entries, but no vote (M10, D4)")
     func noRoom() throws {
         let (history, storage) = try begun()
         history.failMarks(StorageError(.full, "no room for the mark"))
-        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 4))])
+        try storage.commit([StorageBatch(entries: Self.entries([4], from: 4))])
         try storage.refresh()
-        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 5))])
+        try storage.commit([StorageBatch(entries: Self.entries([4], from: 5))])
         #expect(throws: StorageError.self) {
-            try storage.commit([StorageBatch(group: .first, hardState: Self.hard(1, 5, votedFor: 2))])
+            try storage.commit([StorageBatch(hardState: Self.hard(1, 5, votedFor: 2))])
         }
     }
 
@@ -241,13 +230,13 @@ struct MarkedStorageTests {
     func withoutMark() throws {
         for bytes in [nil, [1, 2, 3]] as [[UInt8]?] {
             let data = MemoryStorage()
-            try data.commit([StorageBatch(group: .first, hardState: Self.hard(7, 4))])
+            try data.commit([StorageBatch(hardState: Self.hard(7, 4))])
             let store = MemoryMarkStore()
             store.stored = bytes
             let sink = MemorySink()
             let storage = MarkedStorage(data, mark: store, node: 1, tracer: RaftTracer(sink: sink, level: .info))
-            _ = try storage.recover(.first)
-            try storage.commit([StorageBatch(group: .first, hardState: Self.hard(8, 4))])
+            _ = try storage.recover()
+            try storage.commit([StorageBatch(hardState: Self.hard(8, 4))])
             #expect(sink.events(of: .markMissing).count == (bytes == nil ? 1 : 2))
             #expect(try store.read() == NodeMark(Self.hard(8, 4), last: .zero))
         }
@@ -256,7 +245,7 @@ struct MarkedStorageTests {
     @Test("Closing brings the mark up to date, and later calls do not write it (M10)")
     func closing() throws {
         let (history, storage) = try begun()
-        try storage.commit([StorageBatch(group: .first, entries: Self.entries([4], from: 4))])
+        try storage.commit([StorageBatch(entries: Self.entries([4], from: 4))])
         storage.close()
         #expect(try Self.mark(history.last)?.last == TestEngine.id(4, 4))
         let steps = history.images.count

@@ -95,7 +95,7 @@ struct EntryExtensionsTests {
         let effects = follower.step(
             .received(
                 Envelope(
-                    group: .first, from: TestEngine.member(2), to: follower.engine.member,
+                    from: TestEngine.member(2), to: follower.engine.member,
                     message: .appendEntries(
                         AppendEntries(
                             term: 2, stream: 1, sequence: 1, previous: last, leaderCommit: 0,

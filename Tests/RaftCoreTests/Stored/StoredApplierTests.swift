@@ -22,7 +22,7 @@ struct StoredApplierTests {
         ) throws {
             let machine = StoredList(disk)
             self.log = log
-            last = try log.recover(.first).terms.last.index
+            last = try log.recover().terms.last.index
             applier = Applier(
                 machine,
                 stored: StoredState(try StateStore(opening: machine), readers: ReaderPool(limit: 0) { ManualQueue() }),
@@ -52,7 +52,7 @@ struct StoredApplierTests {
                 waiters.append(Waiter(id: LogID(term: 1, index: last), proposal: makeProposal()))
             }
             let batch = builder.finish()
-            try log.commit([StorageBatch(group: .first, entries: batch)])
+            try log.commit([StorageBatch(entries: batch)])
             run(.apply(through: last, entries: [batch], waiters: WaiterQueue(waiters)))
         }
 

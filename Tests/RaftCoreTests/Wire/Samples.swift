@@ -64,7 +64,7 @@ enum Samples {
     }()
 
     static func envelope(_ message: Message) -> Envelope {
-        Envelope(group: .first, from: from, to: to, message: message)
+        Envelope(from: from, to: to, message: message)
     }
 
     static func encode(_ message: Message) -> [UInt8] {
@@ -74,7 +74,7 @@ enum Samples {
 
     /// A heartbeat that is part of a trace.
     static let tracedHeartbeat = Envelope(
-        group: .first, from: from, to: to,
+        from: from, to: to,
         message: .heartbeat(
             Heartbeat(
                 term: 3, stream: 6, previous: LogID(term: 2, index: 4), leaderCommit: 1, round: 9)),

@@ -20,8 +20,8 @@ struct InspectionReportTests {
                 configuration: LoggedMembership(id: LogID(term: 1, index: 4), membership: membership))
             let storage = try StorageProvider.lmdb(at: data).open(StorageContext(node: 1, clusterName: "test"))
             let store = try #require(storage.snapshots)
-            try store.create(for: .first).finish(as: snapshot)
-            try storage.commit([StorageBatch(group: .first, snapshot: snapshot, purgeThrough: snapshot.last)])
+            try store.create().finish(as: snapshot)
+            try storage.commit([StorageBatch(snapshot: snapshot, purgeThrough: snapshot.last)])
             storage.close()
 
             let report = try InspectionReport.lmdb(data)
@@ -30,7 +30,7 @@ struct InspectionReportTests {
                 report.text.contains(
                     "  snapshot    through 12@3, 0 bytes, configuration of entry 4@1, checksum 00000000 matches\n"))
             #expect(report.text.contains("  membership  of entry 4@1\n"))
-            #expect(report.groups.first?.membership.map(\.role) == ["voter"])
+            #expect(report.log?.membership.map(\.role) == ["voter"])
             #expect(try report.json().contains("\"isIntact\" : true"))
 
             for name in try FileManager.default.contentsOfDirectory(atPath: data) where name.hasPrefix("snapshot-") {

@@ -48,12 +48,12 @@ struct LastNodeTests {
         let provider = StorageProvider.lmdb(at: data)
         let storage = MarkedStorage(
             try provider.open(StorageContext(node: 1, clusterName: "test")), mark: try #require(provider.mark), node: 1)
-        let last = try storage.recover(.first).terms.last
+        let last = try storage.recover().terms.last
         let environment = try bytes(of: "raft.mdb")
         for number in 1...3 {
             var builder = EntryBatchBuilder(firstIndex: last.index + number)
             builder.append(.command, term: last.term, payload: try Self.put("late\(number)"))
-            try storage.commit([StorageBatch(group: .first, entries: builder.finish())])
+            try storage.commit([StorageBatch(entries: builder.finish())])
         }
         storage.close()
         try write(environment, to: "raft.mdb")

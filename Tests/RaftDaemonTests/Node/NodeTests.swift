@@ -54,9 +54,9 @@ struct NodeTests {
             let report = try InspectionReport.lmdb("\(directory)/data")
             #expect(report.isIntact)
             #expect(report.node == 1)
-            #expect(report.groups.first?.hardState?.cluster == cluster?.description)
-            #expect(report.groups.first?.hardState?.startCounter == 2)
-            #expect(report.groups.first?.membership.map(\.role) == ["voter"])
+            #expect(report.log?.hardState?.cluster == cluster?.description)
+            #expect(report.log?.hardState?.startCounter == 2)
+            #expect(report.log?.membership.map(\.role) == ["voter"])
             #expect(report.text.contains("every checksum matches"))
             #expect(try report.json().contains("\"startCounter\" : 2"))
         }

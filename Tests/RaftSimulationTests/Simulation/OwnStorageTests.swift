@@ -91,10 +91,10 @@ private final class FaultyLogFile: LogStorage {
         }
     }
 
-    func recover(_ group: GroupID) throws -> RecoveredGroup { try memory.recover(group) }
+    func recover() throws -> RecoveredLog { try memory.recover() }
 
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
-        try memory.entries(of: group, in: range, maxBytes: maxBytes)
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+        try memory.entries(in: range, maxBytes: maxBytes)
     }
 
     func close() {}

@@ -36,12 +36,12 @@ extension TemporaryDirectory {
     }
 
     /// Returns the data that a new process would read.
-    func recovered(_ group: GroupID = .first, _ options: LMDBOptions = TemporaryDirectory.options()) throws
-        -> RecoveredGroup
+    func recovered(_ options: LMDBOptions = TemporaryDirectory.options()) throws
+        -> RecoveredLog
     {
         let storage = try open(options)
         defer { storage.close() }
-        return try storage.recover(group)
+        return try storage.recover()
     }
 
     func exists(_ name: String) -> Bool { access(data + "/" + name, F_OK) == 0 }

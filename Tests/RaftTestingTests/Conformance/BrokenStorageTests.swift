@@ -9,7 +9,7 @@ import Testing
 struct BrokenStorageTests {
     /// Each mistake, and the property that it breaks.
     static let table: [(ToyFault, ConformanceProperty)] = [
-        (.otherNodesRefused, .newIsEmpty),
+        (.emptyLogRefused, .newIsEmpty),
         (.truncationNotWritten, .truncate),
         (.truncationOffByOne, .truncate),
         (.baseTermForgotten, .purge),
@@ -18,7 +18,6 @@ struct BrokenStorageTests {
         (.configurationsForgotten, .configurations),
         (.purgeBeforeEntries, .partsInOrder),
         (.firstHardStateWins, .batchesInOrder),
-        (.groupsFolded, .groupsApart),
         (.pastTheUpperBound, .entryRanges),
         (.moreThanMaxBytes, .entryBytes),
         (.nothingWhenFirstIsLarge, .entryBytes),
@@ -48,7 +47,7 @@ struct BrokenStorageTests {
         (.failureNotFinal, .failedCommit),
         (.memoryAheadAfterFailure, .failedCommit),
         (.failedSyncTrusted, .failedCommit),
-        (.firstGroupServedAnyway, .damageAfterFailure),
+        (.damageToldWhenReadAfterFailure, .damageAfterFailure),
         (.fullToldAsBroken, .fullDisk),
         (.reserveUsedUp, .reserve),
         (.bodiesReadFromStart, .snapshotBodies),

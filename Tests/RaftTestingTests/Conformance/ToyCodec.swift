@@ -7,7 +7,6 @@ enum ToyCodec {
         var bytes: [UInt8] = []
         bytes.appendNumber(UInt64(batches.count))
         for batch in batches {
-            bytes.appendNumber(UInt64(batch.group.rawValue))
             bytes.appendNumber(batch.truncateAfter.map { $0.rawValue + 1 } ?? 0)
             bytes.appendNumber(batch.purgeThrough?.term.rawValue ?? 0)
             bytes.appendNumber(batch.purgeThrough?.index.rawValue ?? 0)
@@ -48,7 +47,7 @@ enum ToyCodec {
         var reader = Reader(bytes: bytes)
         var batches: [StorageBatch] = []
         for _ in 0..<min(try reader.number(), 1000) {
-            var batch = StorageBatch(group: GroupID(rawValue: UInt32(truncatingIfNeeded: try reader.number())))
+            var batch = StorageBatch()
             let truncation = try reader.number()
             if truncation > 0 { batch.truncateAfter = LogIndex(truncation - 1) }
             let purge = LogID(term: Term(try reader.number()), index: LogIndex(try reader.number()))

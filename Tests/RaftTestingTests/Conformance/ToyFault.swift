@@ -6,9 +6,9 @@ import RaftMemory
 /// A mistake in a storage.
 enum ToyFault: String, CaseIterable, Sendable {
     // Entries, hard states and reading.
-    case otherNodesRefused, truncationNotWritten, truncationOffByOne, baseTermForgotten, pastEndIgnored,
+    case emptyLogRefused, truncationNotWritten, truncationOffByOne, baseTermForgotten, pastEndIgnored,
         hardStateDroppedWithEntries
-    case configurationsForgotten, purgeBeforeEntries, firstHardStateWins, groupsFolded
+    case configurationsForgotten, purgeBeforeEntries, firstHardStateWins
     case pastTheUpperBound, moreThanMaxBytes, nothingWhenFirstIsLarge, emptyInsteadOfMissing
     case gapsAccepted, refusedInPart, unknownKindsReplaced, largeEntriesRefused, manyEntriesCut
     case sixteenthHardStateNotWritten, missingDuringCommit
@@ -18,7 +18,7 @@ enum ToyFault: String, CaseIterable, Sendable {
     case batchesApart, hardStateApart, recordBeforeBody, recordInTwoWrites, createdInTwoSteps
     case neverSynced, syncedTooEarly, recordNotSynced, namesNotSynced, pageCacheTrusted
     // Damage and failures.
-    case damageToldWhenRead, firstGroupServedAnyway
+    case damageToldWhenRead, damageToldWhenReadAfterFailure
     case failureSwallowed, failureNotFinal, memoryAheadAfterFailure, failedSyncTrusted
     case fullToldAsBroken, reserveUsedUp
     // Snapshots.
@@ -28,15 +28,9 @@ enum ToyFault: String, CaseIterable, Sendable {
 }
 
 extension ToyFault? {
-    /// Returns the group under which data of `group` is stored.
-    func group(_ group: GroupID) -> GroupID {
-        self == .groupsFolded && group.rawValue == 900 ? GroupID(rawValue: 2) : group
-    }
-
     /// Returns the batches that the storage accepts instead of `batches`.
     func taken(_ batches: [StorageBatch]) throws -> [StorageBatch] {
         var batches = batches
-        for position in batches.indices { batches[position].group = group(batches[position].group) }
         switch self {
         case .hardStateDroppedWithEntries:
             for position in batches.indices where !batches[position].entries.isEmpty {
@@ -59,12 +53,11 @@ extension ToyFault? {
                 guard batch.purgeThrough != nil, !batch.entries.isEmpty else { return [batch] }
                 var rest = batch
                 rest.purgeThrough = nil
-                return [StorageBatch(group: batch.group, purgeThrough: batch.purgeThrough), rest]
+                return [StorageBatch(purgeThrough: batch.purgeThrough), rest]
             }
         case .firstHardStateWins:
-            var seen: Set<GroupID> = []
-            for position in batches.indices where batches[position].hardState != nil {
-                if !seen.insert(batches[position].group).inserted { batches[position].hardState = nil }
+            for position in batches.indices.filter({ batches[$0].hardState != nil }).dropFirst() {
+                batches[position].hardState = nil
             }
         case .unknownKindsReplaced:
             for position in batches.indices where batches[position].entries.count == 1 {
@@ -96,7 +89,7 @@ extension ToyFault? {
             case .truncationNotWritten: batches[position].truncateAfter = nil
             case .sixteenthHardStateNotWritten where number % 16 == 15: batches[position].hardState = nil
             case .hardStateApart:
-                guard batches[position].group == .first, let hardState = batches[position].hardState else { break }
+                guard let hardState = batches[position].hardState else { break }
                 let file = try ToyFile(directory + "/hard-state")
                 try file.write(hardState.encoded(), at: 0)
                 try file.sync()
@@ -115,26 +108,26 @@ extension ToyFault? {
         guard let hardState = try? bytes.withUnsafeBytes({ try HardState(decoding: $0) }) else {
             throw StorageError(.damaged, "\(directory)/hard-state is damaged")
         }
-        try memory.commit([StorageBatch(group: .first, hardState: hardState)])
+        try memory.commit([StorageBatch(hardState: hardState)])
     }
 
-    /// Returns what the storage recovers instead of `group`.
-    func recovered(_ group: RecoveredGroup) throws -> RecoveredGroup {
-        var group = group
+    /// Returns what the storage recovers instead of `found`.
+    func recovered(_ found: RecoveredLog) throws -> RecoveredLog {
+        var found = found
         switch self {
-        case .otherNodesRefused where group == RecoveredGroup():
-            throw StorageError(.missing, "there is no such group")
-        case .configurationsForgotten: group.configurations = []
+        case .emptyLogRefused where found == RecoveredLog():
+            throw StorageError(.missing, "there is no log")
+        case .configurationsForgotten: found.configurations = []
         case .baseTermForgotten:
-            var terms = TermRuns(base: LogID(term: .zero, index: group.terms.base.index))
+            var terms = TermRuns(base: LogID(term: .zero, index: found.terms.base.index))
             var index = terms.base.index.next
-            while index <= group.terms.last.index, let term = group.terms.term(at: index) {
+            while index <= found.terms.last.index, let term = found.terms.term(at: index) {
                 terms.append(LogID(term: term, index: index))
                 index = index.next
             }
-            group.terms = terms
+            found.terms = terms
         default: break
         }
-        return group
+        return found
     }
 }

@@ -88,7 +88,7 @@ final class ToyStorage: CompleteStorage {
                     if let body = record.body(in: log, checks: checks) {
                         try remember(ToyCodec.decode(body, checks: checks))
                     } else {
-                        guard fault == .damageToldWhenRead || fault == .firstGroupServedAnyway,
+                        guard tellsDamageWhenRead,
                             let body = record.body(in: log, checks: false)
                         else { throw damaged }
                         damage.withLock { $0 = damaged }
@@ -104,6 +104,9 @@ final class ToyStorage: CompleteStorage {
         }
     }
 
+    /// Whether damage is thrown only when entries are read, and not at the start.
+    private var tellsDamageWhenRead: Bool { fault == .damageToldWhenRead || fault == .damageToldWhenReadAfterFailure }
+
     /// Keeps everything but snapshots in memory.
     private func remember(_ batches: [StorageBatch]) throws {
         try memory.commit(batches.map(\.withoutSnapshot))
@@ -112,11 +115,10 @@ final class ToyStorage: CompleteStorage {
 
     var snapshots: (any SnapshotStore)? { bodies }
 
-    func recover(_ group: GroupID) throws -> RecoveredGroup {
+    func recover() throws -> RecoveredLog {
         try checkThatReadsAreAllowed()
-        if fault == .firstGroupServedAnyway, group != .first, let damage = damage.withLock({ $0 }) { throw damage }
-        var recovered = try memory.recover(fault.group(group))
-        recovered.snapshot = bodies.snapshot(of: fault.group(group))
+        var recovered = try memory.recover()
+        recovered.snapshot = bodies.snapshot
         return try fault.recovered(recovered)
     }
 
@@ -176,7 +178,7 @@ final class ToyStorage: CompleteStorage {
     }
 
     private func take(_ batches: [StorageBatch]) throws {
-        try bodies.check(batches) { try memory.recover($0).terms.base.index }
+        try bodies.check(batches) { try memory.recover().terms.base.index }
         if fault == .bodyRemovedTooEarly { bodies.removeSuperseded(by: batches) }
         try state.withLock { state in
             // The storage in memory refuses wrong batches, and changes nothing then.
@@ -195,7 +197,7 @@ final class ToyStorage: CompleteStorage {
                 try write(known, &state)
                 for batch in batches {
                     guard let snapshot = batch.snapshot else { continue }
-                    try write([StorageBatch(group: batch.group, snapshot: snapshot)], &state)
+                    try write([StorageBatch(snapshot: snapshot)], &state)
                 }
             case .gapsAccepted where (try? memory.commit(known)) == nil: break
             case .gapsAccepted: try write(batches, &state)
@@ -250,15 +252,14 @@ final class ToyStorage: CompleteStorage {
         state.logSize += body.count
     }
 
-    func entries(of group: GroupID, in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
+    func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
         if fault == .missingDuringCommit, isCommitting.load(ordering: .sequentiallyConsistent) {
             throw StorageError(.missing, "the index is being written")
         }
         try checkThatReadsAreAllowed()
-        if fault == .damageToldWhenRead, let damage = damage.withLock({ $0 }) { throw damage }
-        let group = fault.group(group)
+        if let damage = damage.withLock({ $0 }) { throw damage }
         func read(_ upper: LogIndex, _ limit: Int) throws -> EntryBatch {
-            try memory.entries(of: group, in: range.lowerBound..<upper, maxBytes: limit)
+            try memory.entries(in: range.lowerBound..<upper, maxBytes: limit)
         }
         switch fault {
         case .pastTheUpperBound: return try read(range.upperBound + 1, maxBytes)

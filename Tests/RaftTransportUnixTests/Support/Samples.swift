@@ -6,12 +6,12 @@ import RaftMembership
 enum Samples {
     static func heartbeat(from: Member, to: Member, round: UInt64 = 1) -> Envelope {
         Envelope(
-            group: .first, from: from, to: to,
+            from: from, to: to,
             message: .heartbeat(Heartbeat(term: 3, stream: 1, previous: .zero, leaderCommit: .zero, round: round)))
     }
 
     static func query(from: Member, to: Member, nonce: UInt64 = 7) -> Envelope {
-        Envelope(group: .first, from: from, to: to, message: .formationQuery(FormationQuery(nonce: nonce)))
+        Envelope(from: from, to: to, message: .formationQuery(FormationQuery(nonce: nonce)))
     }
 
     /// Returns a batch with one entry whose payload has `size` bytes.
@@ -19,7 +19,7 @@ enum Samples {
         var builder = EntryBatchBuilder(firstIndex: 1)
         builder.append(.command, term: 3, payload: Array(repeating: 0xAB, count: size))
         return Envelope(
-            group: .first, from: from, to: to,
+            from: from, to: to,
             message: .appendEntries(
                 AppendEntries(
                     term: 3, stream: 1, sequence: sequence, previous: .zero, leaderCommit: .zero,

@@ -27,16 +27,14 @@ extension ServerStep {
         guard case .appendEntries(var request) = envelope.message else { return }
         request.entries = entries(request.entries)
         run(
-            .received(Envelope(group: .first, from: envelope.from, to: envelope.to, message: .appendEntries(request))),
+            .received(Envelope(from: envelope.from, to: envelope.to, message: .appendEntries(request))),
             at: .recent, &logs)
     }
 
     /// Receives a message from an earlier incarnation of its sender (rule M7).
     mutating func receiveFromEarlierIncarnation(_ envelope: Envelope, _ logs: inout LogTree) {
         let sender = Member(id: envelope.from.id, incarnation: Incarnation(envelope.from.incarnation.rawValue - 1))
-        run(
-            .received(Envelope(group: .first, from: sender, to: envelope.to, message: envelope.message)), at: .late,
-            &logs)
+        run(.received(Envelope(from: sender, to: envelope.to, message: envelope.message)), at: .late, &logs)
         if engine.hard != before.engine.hard || engine.leader != before.engine.leader {
             fail("M7", "a message from an earlier incarnation of node \(sender.id) has an effect")
         }

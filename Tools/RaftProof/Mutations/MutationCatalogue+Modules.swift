@@ -14,7 +14,7 @@ extension MutationCatalogue {
         .serveUnverified: "storage conformance, damage",
         .openWithoutLock: "storage conformance, one-opener",
         .recoverUnverified: "storage conformance, damage",
-        .ignoreDirtyFlag: "storage conformance, damage-after-failure",
+        .ignoreDirtyFlag: "RaftStorageLMDBTests.SwitchTests",
         .writeAfterFailedCommit: "storage conformance, failed-commit",
         .ignoreFailedCommit: "storage conformance, failed-commit",
         .ignoreFullDisk: "storage conformance, reserve",

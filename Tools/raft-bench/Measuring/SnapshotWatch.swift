@@ -33,7 +33,7 @@ struct SnapshotWatch: Sendable {
     var rounds: Int { nodes.keys.map { node in spans.count { $0.node == node } }.min() ?? 0 }
 
     /// Records which files a node has. A snapshot that is finished at the first call does not count.
-    mutating func observe(_ files: [SnapshotFile.Kind], of node: Int, at seconds: Double) {
+    mutating func observe(_ files: [SnapshotFile], of node: Int, at seconds: Double) {
         let finished = files.compactMap { if case .finished(let id) = $0 { id } else { nil } }
         let newest = finished.max { $0.last.index < $1.last.index }
         var state = nodes[node] ?? Node(newest: newest?.last.index ?? .zero)
@@ -68,7 +68,7 @@ struct SnapshotWatch: Sendable {
     }
 
     /// Returns the files of snapshots in a data directory.
-    private static func files(in directory: String) throws -> [SnapshotFile.Kind] {
-        try FileManager.default.contentsOfDirectory(atPath: directory).compactMap { SnapshotFile(named: $0)?.kind }
+    private static func files(in directory: String) throws -> [SnapshotFile] {
+        try FileManager.default.contentsOfDirectory(atPath: directory).compactMap { SnapshotFile(named: $0) }
     }
 }

@@ -66,7 +66,7 @@ struct PeerFrameSource: FrameSource {
 
     func frame(for node: RaftStatus, on connection: Int, using random: inout SeededRandom) -> [UInt8] {
         let message = messages[Int.random(in: 0..<messages.count, using: &random)]
-        var envelope = Envelope(group: .first, from: nonMember(connection), to: node.member, message: message)
+        var envelope = Envelope(from: nonMember(connection), to: node.member, message: message)
         if case .appendEntries(var request) = message {
             request.entries = entries(after: request.previous.index, using: &random)
             envelope.message = .appendEntries(request)

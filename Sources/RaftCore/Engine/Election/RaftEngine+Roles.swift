@@ -42,7 +42,7 @@ extension RaftEngine {
         times.election = .distantFuture
         times.electionTimeouts = 0
         times.waiters = .distantFuture
-        // Periodic deadlines start at a random point, so that groups on one host do not align (rule K2).
+        // Periodic deadlines start at a random point, so that nodes on one host do not align (rule K2).
         let period = options.heartbeatInterval
         times.heartbeat = now + times.random.next(in: period / 2...period)
         lead()

@@ -10,7 +10,6 @@ extension RaftEngine {
 
     /// Returns whether to process a message, by its sender, its addressee and the state of this node.
     mutating func listens(to envelope: Envelope) -> Bool {
-        guard envelope.group == group else { return false }
         // A message for an earlier incarnation of this node does not concern it (rule M10).
         guard envelope.to == member || (envelope.to.id == member.id && envelope.to.incarnation == .unknown) else {
             return false

@@ -17,7 +17,7 @@ package struct Configurations: Hashable, Sendable {
     /// The committed configuration that leaves this node out, as a peer has reported it; nil if none has (rule M6).
     private(set) var removedBy: LogID?
 
-    init(_ recovered: RecoveredGroup, of own: Member) {
+    init(_ recovered: RecoveredLog, of own: Member) {
         // The snapshot has the configuration even after its log entry was purged (rule S4).
         if let logged = recovered.snapshot?.configuration, logged.id.index <= recovered.terms.base.index {
             all.append(logged)

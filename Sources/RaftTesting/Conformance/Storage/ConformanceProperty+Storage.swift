@@ -2,7 +2,7 @@ extension ConformanceProperty {
     // MARK: Entries and hard state
 
     package static let newIsEmpty = ConformanceProperty(
-        "new-is-empty", "A new storage has no hard state and no entries, in any group.")
+        "new-is-empty", "A new storage has no hard state and no entries.")
     package static let append = ConformanceProperty(
         "append", "Committed entries are there, byte for byte, also after reopening.")
     package static let truncate = ConformanceProperty(
@@ -21,8 +21,6 @@ extension ConformanceProperty {
         rules: "L7")
     package static let batchesInOrder = ConformanceProperty(
         "batches-in-order", "The batches of one commit are applied in order.", rules: "L7")
-    package static let groupsApart = ConformanceProperty(
-        "groups-apart", "A batch of one group does not change any other group.")
 
     // MARK: Reading
 
@@ -64,7 +62,7 @@ extension ConformanceProperty {
     package static let snapshotIdentity = ConformanceProperty(
         "snapshot-identity", "Receiving a snapshot never continues the body of another one.", rules: "S1")
     package static let namedSnapshots = ConformanceProperty(
-        "named-snapshots", "The snapshot of a group is the one in the last commit that had one.")
+        "named-snapshots", "The snapshot is the one in the last commit that had one.")
     package static let supersededSnapshots = ConformanceProperty(
         "superseded-snapshots", "A new snapshot removes the body of the old one, which open readers can still read.")
     package static let snapshotRefusals = ConformanceProperty(

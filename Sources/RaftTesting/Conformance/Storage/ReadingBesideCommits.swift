@@ -49,12 +49,12 @@ final class ReadingBesideCommits: Sendable {
         for first in stride(from: 1, through: 1181, by: 20) {
             let entries = all.slice(from: LogIndex(UInt64(first)), maxCount: 20)
             do {
-                try storage.commit([StorageBatch(group: .first, entries: entries)])
+                try storage.commit([StorageBatch(entries: entries)])
                 progress.withLock { $0.committed = entries.lastIndex }
                 if first % 100 == 1, first > 200 {
                     let index = LogIndex(UInt64(first - 150))
                     progress.withLock { $0.purging = index }
-                    try storage.commit([StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: index))])
+                    try storage.commit([StorageBatch(purgeThrough: LogID(term: 1, index: index))])
                 }
             } catch {
                 throw failure("a commit threw while others read: \(error)")
@@ -86,7 +86,7 @@ final class ReadingBesideCommits: Sendable {
     /// Reads the entry at `index` and returns what is wrong, in words.
     private func objection(to index: LogIndex) -> String? {
         do {
-            let found = try storage.entries(of: .first, in: index..<1201, maxBytes: 2000)
+            let found = try storage.entries(in: index..<1201, maxBytes: 2000)
             guard !found.isEmpty, found.firstIndex == index, found == all.slice(from: index, maxCount: found.count)
             else { return "entries from \(index) on differ from what was committed" }
             return nil

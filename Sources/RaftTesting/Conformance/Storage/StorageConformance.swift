@@ -56,7 +56,6 @@ public struct StorageConformance: Sendable {
         (.configurations, { try $0.configurations() }),
         (.partsInOrder, { try $0.partsInOrder() }),
         (.batchesInOrder, { try $0.batchesInOrder() }),
-        (.groupsApart, { try $0.groupsApart() }),
         (.entryRanges, { try $0.entryRanges() }),
         (.entryBytes, { try $0.entryBytes() }),
         (.missingEntries, { try $0.missingEntries() }),

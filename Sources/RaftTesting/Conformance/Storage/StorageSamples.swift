@@ -6,10 +6,9 @@ import RaftMembership
 enum StorageSamples {
     static let member = Member(id: 1, incarnation: 5)
     static let cluster = ClusterID(high: 1, low: 2)
-    static let groups = [GroupID.first, GroupID(rawValue: 2), GroupID(rawValue: 900)]
 
     /// The first commit of many checks.
-    static let firstBatch = StorageBatch(group: .first, entries: commands(1, 4), hardState: hardState(1))
+    static let firstBatch = StorageBatch(entries: commands(1, 4), hardState: hardState(1))
 
     /// Makes `count` commands of `size` bytes, which depend on index and term.
     static func commands(_ first: LogIndex, _ count: Int, term: Term = 1, size: Int = 40) -> EntryBatch {
@@ -78,22 +77,20 @@ enum StorageSamples {
     ) throws -> [StorageBatch] {
         var model = model
         return try (0...random.index(below: 3)).map { _ in
-            let batch = try self.batch(model, of: random.pick(groups), snapshots: snapshots, using: &random)
+            let batch = try self.batch(model, snapshots: snapshots, using: &random)
             model.apply(batch)
             return batch
         }
     }
 
     private static func batch(
-        _ model: StorageModel, of group: GroupID, snapshots: Bool, using random: inout SeededRandom
+        _ model: StorageModel, snapshots: Bool, using random: inout SeededRandom
     ) throws -> StorageBatch {
-        var batch = StorageBatch(group: group)
-        var state = model[group]
+        var batch = StorageBatch()
+        var state = model
         func take(_ change: (inout StorageBatch) -> Void) {
             change(&batch)
-            var preview = model
-            preview.apply(batch)
-            state = preview[group]
+            state = model.applying([batch])
         }
         if random.chance(250) {
             let keep = random.index(below: state.entries.count + 1)

@@ -90,8 +90,8 @@ extension StorageTrial {
             var storage = try openStorage(directory)
             defer { storage.close() }
             var found = before
-            if let difference = try before.difference(from: storage, groups: StorageSamples.groups) {
-                if let other = try after.difference(from: storage, groups: StorageSamples.groups) {
+            if let difference = try before.difference(from: storage) {
+                if let other = try after.difference(from: storage) {
                     if state.isAfterReturn { throw failure("\(crash): committed data is lost: \(other)") }
                     throw failure(
                         "\(crash): neither the state before the commit is there (\(difference)) "
@@ -105,7 +105,7 @@ extension StorageTrial {
             try storage.commit([next])
             storage.close()
             storage = try openStorage(directory)
-            if let difference = try found.applying([next]).difference(from: storage, groups: StorageSamples.groups) {
+            if let difference = try found.applying([next]).difference(from: storage) {
                 throw failure("\(crash): after another commit and reopening, \(difference)")
             }
         } catch let failure as ConformanceFailure {
@@ -132,7 +132,7 @@ extension StorageTrial {
             defer { recording.stop() }
             let storage = try openStorage(directory)
             defer { storage.close() }
-            if try model.difference(from: storage, groups: StorageSamples.groups) != nil { found = after }
+            if try model.difference(from: storage) != nil { found = after }
             // From here on the node may have told others what it read.
             opened = killed.calls.count + recording.calls().count
             next = found.nextBatch
@@ -160,9 +160,9 @@ extension StorageTrial {
 extension StorageModel {
     /// A valid commit after this state.
     fileprivate var nextBatch: StorageBatch {
-        let last = self[.first].last
+        let last = self.last
         return StorageBatch(
-            group: .first, entries: StorageSamples.commands(last.index.next, 2, term: last.term.next),
+            entries: StorageSamples.commands(last.index.next, 2, term: last.term.next),
             hardState: StorageSamples.hardState(77))
     }
 }

@@ -20,14 +20,12 @@ extension StorageTrial {
             let size = round % 5 == 4 ? 6000 : 150
             try commit(
                 StorageBatch(
-                    group: .first, entries: StorageSamples.commands(LogIndex(UInt64(round * 9 + 1)), 9, size: size),
+                    entries: StorageSamples.commands(LogIndex(UInt64(round * 12 + 1)), 9, size: size),
                     hardState: StorageSamples.hardState(Term(UInt64(round + 1)))),
-                StorageBatch(
-                    group: GroupID(rawValue: 2),
-                    entries: StorageSamples.commands(LogIndex(UInt64(round * 3 + 1)), 3, size: 10)))
+                StorageBatch(entries: StorageSamples.commands(LogIndex(UInt64(round * 12 + 10)), 3, size: 10)))
             states.append(model)
         }
-        try commit(StorageBatch(group: .first, purgeThrough: LogID(term: 1, index: LogIndex(UInt64(3 * rounds)))))
+        try commit(StorageBatch(purgeThrough: LogID(term: 1, index: LogIndex(UInt64(3 * rounds)))))
         states.append(model)
         close()
         let image = try image(of: directory)
@@ -51,16 +49,14 @@ extension StorageTrial {
     /// found.
     func damageAfterFailure() throws {
         try requireRecorder()
-        for group in StorageSamples.groups {
-            let size = group == .first ? 100 : 600
+        for (first, size) in [(1, 100), (41, 600), (81, 600)] as [(LogIndex, Int)] {
             try commit(
                 StorageBatch(
-                    group: group, entries: StorageSamples.commands(1, 40, size: size),
-                    hardState: StorageSamples.hardState(1)))
+                    entries: StorageSamples.commands(first, 40, size: size), hardState: StorageSamples.hardState(1)))
         }
         close()
         let image = try image(of: directory)
-        let next = StorageBatch(group: .first, entries: StorageSamples.commands(41, 3))
+        let next = StorageBatch(entries: StorageSamples.commands(121, 3))
         for place in 0... {
             guard let failed = try commit([next], in: image, .once(after: place)) else { return }
             defer { failed.end() }
@@ -72,42 +68,35 @@ extension StorageTrial {
 
     private func damage(_ image: DirectoryImage, _ what: String, reaching after: StorageModel) throws {
         let names = image.files.filter { !$0.value.isEmpty }.keys.sorted()
-        for round in 0..<options.damages / 4 {
+        for _ in 0..<options.damages / 4 {
             let name = random.pick(names)
             guard let bytes = image.files[name] else { continue }
             let offset = place(in: bytes)
             guard !options.uncheckedBytes[name, default: []].contains(where: { $0.contains(offset) }) else { continue }
             var spoiled = image
             spoiled.files[name]?[offset] ^= 1 << UInt8(random.index(below: 8))
-            let groups = round.isMultiple(of: 2) ? StorageSamples.groups : StorageSamples.groups.reversed()
             try checkThatAllIsVerified(
-                spoiled, "\(what), and then byte \(offset) of \(name) changed", groups: groups,
-                accepting: [model, after])
+                spoiled, "\(what), and then byte \(offset) of \(name) changed", accepting: [model, after])
         }
     }
 
-    /// Opens `image` and recovers `groups` in order. If one is damaged, none may have been served before.
-    private func checkThatAllIsVerified(
-        _ image: DirectoryImage, _ what: String, groups: [GroupID], accepting states: [StorageModel]
-    ) throws {
+    /// Opens `image`, and checks that it either reports damage at once or holds one of `states`.
+    private func checkThatAllIsVerified(_ image: DirectoryImage, _ what: String, accepting states: [StorageModel])
+        throws
+    {
         let directory = scratch.path + "/damaged"
         try image.write(to: directory)
         defer { ScratchDirectory.remove(directory) }
-        var served: [GroupID] = []
+        var isServed = false
         do {
             let storage = try openStorage(directory)
             defer { storage.close() }
-            for group in groups {
-                if let tail = try storage.recover(group).damage {
-                    throw StorageError(.damaged, "\(tail) cannot be read")
-                }
-                served.append(group)
-            }
-            for state in states where try state.difference(from: storage, groups: groups) == nil { return }
+            guard try storage.recover().damage == nil else { return }
+            isServed = true
+            for state in states where try state.difference(from: storage) == nil { return }
             throw failure("\(what): wrong data was served")
         } catch let error as StorageError {
-            guard let first = served.first else { return }
-            throw failure("\(what): group \(first) was served before the damage was found: \(error)")
+            if isServed { throw failure("\(what): the log was served before the damage was found: \(error)") }
         }
     }
 
@@ -130,18 +119,11 @@ extension StorageTrial {
         do {
             let storage = try openStorage(directory)
             defer { storage.close() }
-            var told: [(group: GroupID, found: RecoveredGroup)] = []
-            for group in StorageSamples.groups {
-                let found = try storage.recover(group)
-                if found.damage != nil { told.append((group, found)) }
-            }
+            let found = try storage.recover()
             isRecovered = true
-            guard told.isEmpty else {
-                for (group, found) in told { try checkRepair(of: group, found, in: storage, damage) }
-                return
-            }
-            guard let difference = try model.difference(from: storage, groups: StorageSamples.groups) else { return }
-            for state in states where try state.difference(from: storage, groups: StorageSamples.groups) == nil {
+            guard found.damage == nil else { return try checkRepair(of: found, in: storage, damage) }
+            guard let difference = try model.difference(from: storage) else { return }
+            for state in states where try state.difference(from: storage) == nil {
                 return
             }
             throw failure("\(damage), wrong data was served: \(difference)")
@@ -160,28 +142,22 @@ extension StorageTrial {
     }
 
     /// Checks a log that is reported as damaged: the rest is intact, and the damaged entries can be replaced.
-    private func checkRepair(
-        of group: GroupID, _ found: RecoveredGroup, in storage: any LogStorage, _ damage: String
-    ) throws {
+    private func checkRepair(of found: RecoveredLog, in storage: any LogStorage, _ damage: String) throws {
         guard let tail = found.damage else { return }
-        let wanted = model[group]
-        var intact = try model.recovered(group).terms
+        var intact = try model.recovered().terms
         guard tail.firstIndex > intact.base.index, tail.lastIndex == intact.last.index else {
-            throw failure(
-                "\(damage), the reported damage of group \(group) ends at entry \(tail.lastIndex), not at the last one"
-            )
+            throw failure("\(damage), the reported damage ends at entry \(tail.lastIndex), not at the last one")
         }
         intact.truncate(after: tail.firstIndex.previous)
-        guard found.terms == intact, found.hardState == wanted.hardState else {
-            throw failure("\(damage), more of group \(group) differs than is reported: \(tail)")
+        guard found.terms == intact, found.hardState == model.hardState else {
+            throw failure("\(damage), more differs than is reported: \(tail)")
         }
-        let repairs = EntryBatch.joining(wanted.entries.filter { $0.firstIndex >= tail.firstIndex })
+        let repairs = EntryBatch.joining(model.entries.filter { $0.firstIndex >= tail.firstIndex })
         // Half of the time the entries after the first damaged one are truncated in the same commit.
         let end = tail.firstIndex.rawValue.isMultiple(of: 2) ? tail.firstIndex : nil
-        let batch = StorageBatch(
-            group: group, truncateAfter: end, repairs: end.map { repairs.prefix(through: $0) } ?? repairs)
+        let batch = StorageBatch(truncateAfter: end, repairs: end.map { repairs.prefix(through: $0) } ?? repairs)
         try storage.commit([batch])
-        if let difference = try model.applying([batch]).difference(from: storage, groups: [group]) {
+        if let difference = try model.applying([batch]).difference(from: storage) {
             throw failure("\(damage), and then repaired, \(difference)")
         }
     }

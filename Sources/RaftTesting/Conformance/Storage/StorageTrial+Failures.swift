@@ -89,7 +89,7 @@ extension StorageTrial {
                 throw failure("\(what): it threw an error other than StorageError: \(error)")
             }
             try checkThatNothingFollows(failed.storage, what, isFull: error.code == .full)
-        } else if let difference = try after.difference(from: failed.storage, groups: StorageSamples.groups) {
+        } else if let difference = try after.difference(from: failed.storage) {
             throw failure("\(what): the commit returned, but \(difference)")
         }
         let states = failed.close()
@@ -112,13 +112,13 @@ extension StorageTrial {
     /// both. Only after a full disk it may go on.
     private func checkThatNothingFollows(_ storage: any LogStorage, _ what: String, isFull: Bool) throws {
         do {
-            if let difference = try model.difference(from: storage, groups: StorageSamples.groups) {
+            if let difference = try model.difference(from: storage) {
                 throw failure("\(what): data that is not durable is served: \(difference)")
             }
         } catch is StorageError {}
         guard !isFull else { return }
         do {
-            try storage.commit([StorageBatch(group: .first, hardState: StorageSamples.hardState(50))])
+            try storage.commit([StorageBatch(hardState: StorageSamples.hardState(50))])
         } catch is StorageError {
             return
         }

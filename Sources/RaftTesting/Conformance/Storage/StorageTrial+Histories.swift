@@ -25,7 +25,7 @@ extension StorageTrial {
         let batches = try Samples.batches(model, snapshots: storage.snapshots != nil, using: &random)
         for batch in batches {
             guard let snapshot = batch.snapshot else { continue }
-            try write(snapshot, of: batch.group, asReceived: random.chance(500))
+            try write(snapshot, asReceived: random.chance(500))
         }
         try commit(batches)
         if random.chance(200) { try reopen() }
@@ -62,27 +62,25 @@ extension StorageTrial {
     /// Returns the commit of a step: first one of each kind, then random ones. Fits the log, whatever was committed
     /// before.
     func batches(ofStep step: Int) throws -> [StorageBatch] {
-        let log = model[.first]
+        let log = model
         let next = log.last.index.next
         let term = log.last.term.next
         switch step {
-        case 0: return [StorageBatch(group: .first, entries: Samples.commands(next, 12, term: term, size: 700))]
-        case 1: return [StorageBatch(group: .first, hardState: Samples.hardState(term))]
+        case 0: return [StorageBatch(entries: Samples.commands(next, 12, term: term, size: 700))]
+        case 1: return [StorageBatch(hardState: Samples.hardState(term))]
         case 2:
             let kept = log.entries.dropLast(3).last?.lastIndex ?? log.base.index
-            let other = GroupID(rawValue: 2)
             return [
                 StorageBatch(
-                    group: .first, truncateAfter: kept, entries: Samples.commands(kept.next, 3, term: term),
+                    truncateAfter: kept, entries: Samples.commands(kept.next, 3, term: term),
                     hardState: Samples.hardState(term)),
                 StorageBatch(
-                    group: other, entries: Samples.commands(model[other].last.index.next, 5, term: term),
-                    hardState: Samples.hardState(term)),
+                    entries: Samples.commands(kept + 4, 5, term: term), hardState: Samples.hardState(term, start: 4)),
             ]
         case 3:
             let position = log.entries.isEmpty ? log.base : log.entries[log.entries.count / 2].id(at: 0)
-            return [StorageBatch(group: .first, purgeThrough: position)]
-        case 4: return [StorageBatch(group: .first, entries: Samples.commands(next, 2, term: term, size: 20_000))]
+            return [StorageBatch(purgeThrough: position)]
+        case 4: return [StorageBatch(entries: Samples.commands(next, 2, term: term, size: 20_000))]
         default:
             var random = SeededRandom(seed: options.seed &+ UInt64(step))
             return try Samples.batches(model, using: &random)

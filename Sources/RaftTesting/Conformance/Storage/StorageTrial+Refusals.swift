@@ -15,40 +15,38 @@ extension StorageTrial {
     }
 
     func wrongCalls() throws {
+        try expectRefusal("a first entry other than 1", StorageBatch(entries: Samples.commands(2, 1)))
         try commit(
             StorageBatch(
-                group: .first, entries: Samples.commands(1, 20), purgeThrough: LogID(term: 1, index: 5),
+                entries: Samples.commands(1, 20), purgeThrough: LogID(term: 1, index: 5),
                 hardState: Samples.hardState(1)))
-        try expectRefusal("a gap", StorageBatch(group: .first, entries: Samples.commands(22, 1)))
-        try expectRefusal("an overlap", StorageBatch(group: .first, entries: Samples.commands(20, 2)))
-        try expectRefusal("a truncation below the base", StorageBatch(group: .first, truncateAfter: 4))
-        try expectRefusal(
-            "a first entry other than 1", StorageBatch(group: GroupID(rawValue: 2), entries: Samples.commands(2, 1)))
-        try commitAndCheck("what follows refusals", StorageBatch(group: .first, entries: Samples.commands(21, 1)))
+        try expectRefusal("a gap", StorageBatch(entries: Samples.commands(22, 1)))
+        try expectRefusal("an overlap", StorageBatch(entries: Samples.commands(20, 2)))
+        try expectRefusal("a truncation below the base", StorageBatch(truncateAfter: 4))
+        try commitAndCheck("what follows refusals", StorageBatch(entries: Samples.commands(21, 1)))
     }
 
     func refusalIsWhole() throws {
-        try commit(
-            StorageBatch(group: .first, entries: Samples.commands(1, 20), hardState: Samples.hardState(1)))
+        try commit(StorageBatch(entries: Samples.commands(1, 20), hardState: Samples.hardState(1)))
         try expectRefusal(
             "a truncation with a gap after it",
-            StorageBatch(group: .first, truncateAfter: 10, entries: Samples.commands(12, 1)))
+            StorageBatch(truncateAfter: 10, entries: Samples.commands(12, 1)))
         try expectRefusal(
             "a gap with a hard state",
-            StorageBatch(group: .first, entries: Samples.commands(30, 1), hardState: Samples.hardState(9)))
+            StorageBatch(entries: Samples.commands(30, 1), hardState: Samples.hardState(9)))
         try expectRefusal(
             "a commit whose last batch has a gap",
-            StorageBatch(group: .first, entries: Samples.commands(21, 3), hardState: Samples.hardState(2)),
-            StorageBatch(group: GroupID(rawValue: 2), entries: Samples.commands(1, 3)),
-            StorageBatch(group: .first, entries: Samples.commands(30, 1)))
+            StorageBatch(entries: Samples.commands(21, 3), hardState: Samples.hardState(2)),
+            StorageBatch(entries: Samples.commands(24, 3)),
+            StorageBatch(entries: Samples.commands(30, 1)))
     }
 
     func unknownKinds() throws {
-        try commit(StorageBatch(group: .first, entries: Samples.commands(1, 3)))
+        try commit(StorageBatch(entries: Samples.commands(1, 3)))
         let unknown = Samples.entry(EntryKind(rawValue: 200), at: 4, term: 1, payload: [1, 2, 3])
         do {
-            try storage.commit([StorageBatch(group: .first, entries: unknown)])
-            try storage.commit([StorageBatch(group: .first, entries: Samples.commands(5, 2))])
+            try storage.commit([StorageBatch(entries: unknown)])
+            try storage.commit([StorageBatch(entries: Samples.commands(5, 2))])
         } catch is StorageError {
             return  // Refused at once, so nothing is skipped.
         }
@@ -58,9 +56,9 @@ extension StorageTrial {
                 close()
                 let reopened = try openStorage(directory)
                 defer { reopened.close() }
-                _ = try reopened.recover(.first)
+                _ = try reopened.recover()
             } else {
-                _ = try storage.recover(.first)
+                _ = try storage.recover()
             }
         }
     }
@@ -70,15 +68,15 @@ extension StorageTrial {
         guard options.locksDirectory else {
             throw CheckSkipped("the options say that a directory may be opened more than once")
         }
-        try commit(StorageBatch(group: .first, entries: Samples.commands(1, 3)))
+        try commit(StorageBatch(entries: Samples.commands(1, 3)))
         try expect(.locked, from: "opening a directory that is open") { try openStorage(directory).close() }
-        try commitAndCheck("a second attempt to open it", StorageBatch(group: .first, entries: Samples.commands(4, 1)))
+        try commitAndCheck("a second attempt to open it", StorageBatch(entries: Samples.commands(4, 1)))
     }
 
     func closing() throws {
         try requireFiles()
         for round in 1...10 {
-            try commit(StorageBatch(group: .first, entries: Samples.commands(LogIndex(UInt64(round)), 1)))
+            try commit(StorageBatch(entries: Samples.commands(LogIndex(UInt64(round)), 1)))
             close()
             let left = openFiles
             guard left.isEmpty else { throw failure("\(left[0]) is still open after close") }

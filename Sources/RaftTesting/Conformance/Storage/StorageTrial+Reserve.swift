@@ -7,9 +7,7 @@ extension StorageTrial {
         guard options.keepsReserve else { throw CheckSkipped("the options say that the storage keeps no reserve") }
         try requireRecorder()
         try commit(
-            StorageBatch(
-                group: .first, entries: StorageSamples.commands(1, 100, size: 1000),
-                hardState: StorageSamples.hardState(1)))
+            StorageBatch(entries: StorageSamples.commands(1, 100, size: 1000), hardState: StorageSamples.hardState(1)))
         let recording = try options.recorder.startRecording(in: directory)
         defer { recording.stop() }
         recording.fail(.noGrowth)
@@ -20,19 +18,18 @@ extension StorageTrial {
         guard try !storage.hasRoom(forEntries: 1000) else {
             throw failure("hasRoom says that there is room for entries, which are refused")
         }
-        var noOp = EntryBatchBuilder(firstIndex: model[.first].last.index.next)
-        noOp.append(.noOp, term: model[.first].last.term, payload: [])
-        try commit(StorageBatch(group: .first, entries: noOp.finish()))
+        var noOp = EntryBatchBuilder(firstIndex: model.last.index.next)
+        noOp.append(.noOp, term: model.last.term, payload: [])
+        try commit(StorageBatch(entries: noOp.finish()))
         try check("when the disk was full, and a no-op came")
         for round in 0..<20 {
             try commit(
-                StorageBatch(group: .first, hardState: StorageSamples.hardState(Term(UInt64(round + 2)))),
-                StorageBatch(group: GroupID(rawValue: 2), hardState: StorageSamples.hardState(Term(UInt64(round + 1)))))
+                StorageBatch(hardState: StorageSamples.hardState(Term(UInt64(round + 1)))),
+                StorageBatch(hardState: StorageSamples.hardState(Term(UInt64(round + 2)))))
         }
         try check("when the disk was full, and hard states came")
-        let last = model[.first].last
-        try commit(
-            StorageBatch(group: .first, purgeThrough: LogID(term: last.term, index: last.index.previous)))
+        let last = model.last
+        try commit(StorageBatch(purgeThrough: LogID(term: last.term, index: last.index.previous)))
         try check("when the disk was full, and a purge came")
         recording.fail(nil)
         guard try storage.hasRoom(forEntries: 1000) else {
@@ -40,15 +37,14 @@ extension StorageTrial {
         }
         try commitAndCheck(
             "entries when there was room again",
-            StorageBatch(group: .first, entries: StorageSamples.commands(last.index.next, 200, size: 1000)))
+            StorageBatch(entries: StorageSamples.commands(last.index.next, 200, size: 1000)))
     }
 
     /// Commits entries of `size` bytes, ten at a time, until there is no room for them.
     func fill(with size: Int) throws {
-        while model[.first].entries.count < options.mostEntries {
-            let last = model[.first].last
-            let batch = StorageBatch(
-                group: .first, entries: StorageSamples.commands(last.index.next, 10, term: last.term, size: size))
+        while model.entries.count < options.mostEntries {
+            let last = model.last
+            let batch = StorageBatch(entries: StorageSamples.commands(last.index.next, 10, term: last.term, size: size))
             do {
                 try storage.commit([batch])
             } catch let error as StorageError where error.code == .full {

@@ -27,23 +27,20 @@ extension StorageTrial {
             }
         }
         let first = try Samples.snapshot(at: 10, size: 3000)
-        try crash(first, StorageBatch(group: .first, snapshot: first, hardState: Samples.hardState(3)))
+        try crash(first, StorageBatch(snapshot: first, hardState: Samples.hardState(3)))
         let second = try Samples.snapshot(at: 30, size: 2000)
         try crash(
             second,
-            StorageBatch(
-                group: .first, snapshot: second, purgeThrough: LogID(term: 2, index: 25),
-                hardState: Samples.hardState(4)))
+            StorageBatch(snapshot: second, purgeThrough: LogID(term: 2, index: 25), hardState: Samples.hardState(4)))
         let third = try Samples.snapshot(at: 500, term: 5, size: 5000)
         try crash(
             third, asReceived: true,
-            StorageBatch(
-                group: .first, snapshot: third, purgeThrough: third.last, hardState: Samples.hardState(5)))
+            StorageBatch(snapshot: third, purgeThrough: third.last, hardState: Samples.hardState(5)))
         let fourth = try Samples.snapshot(at: 504, term: 5, size: 600)
         try crash(
             fourth,
             StorageBatch(
-                group: .first, entries: Samples.commands(501, 4, term: 5), snapshot: fourth, purgeThrough: fourth.last,
+                entries: Samples.commands(501, 4, term: 5), snapshot: fourth, purgeThrough: fourth.last,
                 hardState: Samples.hardState(6)))
     }
 
@@ -53,12 +50,11 @@ extension StorageTrial {
         try startWithSnapshots()
         let old = try Samples.snapshot(at: 10, size: 3000)
         try write(old)
-        try commit(StorageBatch(group: .first, snapshot: old))
+        try commit(StorageBatch(snapshot: old))
         close()
         let image = try image(of: directory)
         let next = try Samples.snapshot(at: 30, size: 4000)
-        let batch = StorageBatch(
-            group: .first, snapshot: next, purgeThrough: next.last, hardState: Samples.hardState(5))
+        let batch = StorageBatch(snapshot: next, purgeThrough: next.last, hardState: Samples.hardState(5))
         for asReceived in [false, true] {
             for place in 0... {
                 var isWritten = false
@@ -83,9 +79,9 @@ extension StorageTrial {
             throw failure("\(what): it threw \(failed.error.map { "\($0)" } ?? "nothing") instead of a StorageError")
         }
         try expect(.missing, from: "\(what), and then opening it") {
-            _ = try failed.storage.snapshots?.open(snapshot.id, of: .first)
+            _ = try failed.storage.snapshots?.open(snapshot.id)
         }
-        if let difference = try model.difference(from: failed.storage, groups: Samples.groups) {
+        if let difference = try model.difference(from: failed.storage) {
             throw failure("\(what), and then \(difference)")
         }
         do {
@@ -104,7 +100,7 @@ extension StorageTrial {
         try startWithSnapshots()
         let old = try Samples.snapshot(at: 10)
         try write(old)
-        try commit(StorageBatch(group: .first, snapshot: old))
+        try commit(StorageBatch(snapshot: old))
         let recording = try options.recorder.startRecording(in: directory)
         defer { recording.stop() }
         let next = try Samples.snapshot(at: 90, size: 5000)
@@ -124,14 +120,11 @@ extension StorageTrial {
             recording.fail(.noGrowth)
             try fill(with: 1000)
         }
-        try commit(
-            StorageBatch(group: .first, snapshot: next, purgeThrough: next.last, hardState: Samples.hardState(9)))
+        try commit(StorageBatch(snapshot: next, purgeThrough: next.last, hardState: Samples.hardState(9)))
         try check("after a snapshot and a purge on a full disk")
         recording.fail(nil)
         try commitAndCheck(
             "entries when there was room again",
-            StorageBatch(
-                group: .first,
-                entries: Samples.commands(model[.first].last.index.next, 20, term: model[.first].last.term)))
+            StorageBatch(entries: Samples.commands(model.last.index.next, 20, term: model.last.term)))
     }
 }

@@ -9,8 +9,7 @@ extension StorageTrial {
     /// - Throws: `CheckSkipped` if the storage does not support snapshots.
     func startWithSnapshots() throws {
         if storage.snapshots == nil { throw CheckSkipped("the storage does not support snapshots") }
-        try commit(
-            StorageBatch(group: .first, entries: Samples.commands(1, 100, term: 2), hardState: Samples.hardState(2)))
+        try commit(StorageBatch(entries: Samples.commands(1, 100, term: 2), hardState: Samples.hardState(2)))
     }
 
     func snapshotBodies() throws {
@@ -19,14 +18,14 @@ extension StorageTrial {
             let snapshot = try Samples.snapshot(at: LogIndex(UInt64(10 * (position + 1))), size: size)
             try write(snapshot)
             try checkPieces(of: snapshot, "before it is named")
-            try commitAndCheck("a snapshot of \(size) bytes", StorageBatch(group: .first, snapshot: snapshot))
+            try commitAndCheck("a snapshot of \(size) bytes", StorageBatch(snapshot: snapshot))
             try checkPieces(of: snapshot, "after it was named")
         }
     }
 
     private func checkPieces(of snapshot: Snapshot, _ when: String) throws {
         let body = Samples.body(of: snapshot.id)
-        guard let reader = try storage.snapshots?.open(snapshot.id, of: .first) else { return }
+        guard let reader = try storage.snapshots?.open(snapshot.id) else { return }
         for (offset, count) in [
             (0, body.count), (0, 10), (1, 4096), (4095, 3), (body.count / 2, body.count), (body.count, 5),
         ] {
@@ -42,7 +41,7 @@ extension StorageTrial {
         try startWithSnapshots()
         let snapshot = try Samples.snapshot(at: 30, size: 9000)
         let body = Samples.body(of: snapshot.id)
-        try withWriter(creating: .first) { writer in
+        try withNewWriter { writer in
             guard writer.size == 0 else { throw failure("a new body has \(writer.size) bytes") }
             try append(body, to: writer)
             try expectMissing(snapshot, "that is being taken")
@@ -56,7 +55,7 @@ extension StorageTrial {
         try reopen()
         try expectMissing(snapshot, "that was not finished before a restart")
         try check("after reopening with bodies that were not finished")
-        try withWriter(creating: .first) { writer in
+        try withNewWriter { writer in
             guard writer.size == 0 else { throw failure("a new body continues an earlier attempt") }
             try append(body, to: writer)
             writer.discard()
@@ -67,28 +66,23 @@ extension StorageTrial {
         }
         try expectMissing(snapshot, "that was discarded")
         try write(snapshot)
-        try commitAndCheck("a snapshot after attempts", StorageBatch(group: .first, snapshot: snapshot))
+        try commitAndCheck("a snapshot after attempts", StorageBatch(snapshot: snapshot))
     }
 
     func resumedSnapshots() throws {
         try startWithSnapshots()
-        let second = GroupID(rawValue: 2)
         let snapshot = try Samples.snapshot(at: 60, size: 20_000)
         let other = try Samples.snapshot(at: 7, size: 5000)
         var received = 0
         for (round, next) in [1, 4096, 4097, 15_000, 15_000, 20_000].enumerated() {
             try receive(snapshot, from: received, through: next)
             received = next
-            try receive(other, of: second, from: 500 * round, through: 500 * (round + 1))
             // A snapshot that this server takes itself has a file of its own.
-            try withWriter(creating: .first) { try append(Samples.body(of: other.id), to: $0) }
+            try withNewWriter { try append(Samples.body(of: other.id), to: $0) }
             if round % 2 == 1 { try reopen() }
         }
-        for (snapshot, group) in [(snapshot, GroupID.first), (other, second)] {
-            try write(snapshot, of: group, asReceived: true)
-            try commitAndCheck(
-                "a snapshot that was received in parts", StorageBatch(group: group, snapshot: snapshot))
-        }
+        try write(snapshot, asReceived: true)
+        try commitAndCheck("a snapshot that was received in parts", StorageBatch(snapshot: snapshot))
     }
 
     func snapshotIdentity() throws {
@@ -106,18 +100,14 @@ extension StorageTrial {
         try receive(snapshot, from: 0, through: 10)
         try receive(other, from: 0, through: 2000)
         try write(other, asReceived: true)
-        try commitAndCheck("the snapshot that was sent last", StorageBatch(group: .first, snapshot: other))
+        try commitAndCheck("the snapshot that was sent last", StorageBatch(snapshot: other))
     }
 
     /// Receives one part of a snapshot.
-    private func receive(
-        _ snapshot: Snapshot, of group: GroupID = .first, from start: Int, through end: Int
-    ) throws {
-        try withWriter(resuming: snapshot, of: group) { writer in
+    private func receive(_ snapshot: Snapshot, from start: Int, through end: Int) throws {
+        try withWriter(resuming: snapshot) { writer in
             guard writer.size == UInt64(start) else {
-                throw failure(
-                    "receiving snapshot \(snapshot.id) of group \(group) continues at byte \(writer.size), not \(start)"
-                )
+                throw failure("receiving snapshot \(snapshot.id) continues at byte \(writer.size), not \(start)")
             }
             try append(Array(Samples.body(of: snapshot.id)[start..<end]), to: writer)
         }
@@ -126,19 +116,17 @@ extension StorageTrial {
     // MARK: Helpers
 
     /// Writes the body of a snapshot, or the rest of it.
-    func write(_ snapshot: Snapshot, of group: GroupID = .first, asReceived: Bool = false) throws {
-        try write(snapshot, of: group, asReceived: asReceived, to: storage)
+    func write(_ snapshot: Snapshot, asReceived: Bool = false) throws {
+        try write(snapshot, asReceived: asReceived, to: storage)
     }
 
-    func write(
-        _ snapshot: Snapshot, of group: GroupID = .first, asReceived: Bool = false, to storage: any LogStorage
-    ) throws {
+    func write(_ snapshot: Snapshot, asReceived: Bool = false, to storage: any LogStorage) throws {
         guard let store = storage.snapshots else { return }
         // Writing to a copy of the storage is an attempt, and no part of the history.
         if storage === self.storage {
-            addToHistory("\(asReceived ? "receive" : "write") the snapshot \(snapshot.id) of group \(group)")
+            addToHistory("\(asReceived ? "receive" : "write") the snapshot \(snapshot.id)")
         }
-        let writer = try asReceived ? store.resume(snapshot, for: group) : store.create(for: group)
+        let writer = try asReceived ? store.resume(snapshot) : store.create()
         guard writer.size <= snapshot.size else { throw failure("an unfinished body has more bytes than its snapshot") }
         try append(Array(Samples.body(of: snapshot.id).dropFirst(Int(writer.size))), to: writer)
         guard writer.size == snapshot.size else {
@@ -154,20 +142,18 @@ extension StorageTrial {
         try bytes[cut...].withUnsafeBytes { try writer.append($0) }
     }
 
-    func expectMissing(_ snapshot: Snapshot, of group: GroupID = .first, _ which: String) throws {
+    func expectMissing(_ snapshot: Snapshot, _ which: String) throws {
         try expect(.missing, from: "opening a snapshot \(which)") {
-            _ = try storage.snapshots?.open(snapshot.id, of: group)
+            _ = try storage.snapshots?.open(snapshot.id)
         }
     }
 
     /// Calls `body` with a writer, and then releases the writer.
-    private func withWriter(creating group: GroupID, _ body: (any SnapshotWriter) throws -> Void) throws {
-        if let writer = try storage.snapshots?.create(for: group) { try body(writer) }
+    private func withNewWriter(_ body: (any SnapshotWriter) throws -> Void) throws {
+        if let writer = try storage.snapshots?.create() { try body(writer) }
     }
 
-    private func withWriter(
-        resuming snapshot: Snapshot, of group: GroupID = .first, _ body: (any SnapshotWriter) throws -> Void
-    ) throws {
-        if let writer = try storage.snapshots?.resume(snapshot, for: group) { try body(writer) }
+    private func withWriter(resuming snapshot: Snapshot, _ body: (any SnapshotWriter) throws -> Void) throws {
+        if let writer = try storage.snapshots?.resume(snapshot) { try body(writer) }
     }
 }

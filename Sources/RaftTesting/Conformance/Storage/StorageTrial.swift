@@ -119,7 +119,7 @@ final class StorageTrial {
     func check(_ when: String) throws {
         let difference: String?
         do {
-            difference = try model.difference(from: storage, groups: StorageSamples.groups)
+            difference = try model.difference(from: storage)
         } catch {
             throw failure("\(when), reading threw: \(error)")
         }
@@ -143,6 +143,6 @@ extension StorageBatch {
         if let snapshot { parts.append("snapshot of \(snapshot.last)") }
         if let purgeThrough { parts.append("purge through \(purgeThrough)") }
         if let hardState { parts.append("hard state of term \(hardState.term)") }
-        return "to group \(group): \(parts.isEmpty ? "nothing" : parts.joined(separator: ", "))"
+        return parts.isEmpty ? "nothing" : parts.joined(separator: ", ")
     }
 }

@@ -4,8 +4,8 @@ import RaftFiles
 package import RaftMembership
 import RaftPlatform
 
-/// The verified content of one group in a data directory. See ``LMDBInspection``.
-package struct LMDBGroupInspection: Hashable, Sendable {
+/// The verified log, hard state and snapshot in a data directory. See ``LMDBInspection``.
+package struct LMDBLogInspection: Hashable, Sendable {
     /// A record or file that is not as it was written.
     package struct Damage: Hashable, Sendable, CustomStringConvertible {
         /// The index of the damaged log entry, or nil if the damage is elsewhere.
@@ -16,7 +16,6 @@ package struct LMDBGroupInspection: Hashable, Sendable {
         package var description: String { index.map { "log entry \($0): \(reason)" } ?? reason }
     }
 
-    package let group: GroupID
     /// The hard state, or nil if it is missing or damaged.
     package private(set) var hardState: HardState?
     /// The snapshot, or nil if there is none or its record is damaged.
@@ -42,29 +41,27 @@ package struct LMDBGroupInspection: Hashable, Sendable {
     private static let mostDamage = 1000
 
     /// - Parameter uncopied: The commits in the write-ahead log that are not in the environment yet.
-    init(_ group: GroupID, _ reader: GroupReader, in directory: DataDirectory, uncopied: [StorageBatch]) throws {
-        self.group = group
-        let record: GroupRecord
+    init(_ reader: EnvironmentReader, in directory: DataDirectory, uncopied: [StorageBatch]) throws {
+        let record: BoundsRecord
         do {
-            record = try reader.record(of: group)
+            record = try reader.record()
         } catch let error as StorageError {
             note(nil, error.message)
             return
         }
         do {
-            hardState = try reader.hardState(of: group, expected: record.hasHardState)
+            hardState = try reader.hardState(expected: record.hasHardState)
         } catch let error as StorageError {
             note(nil, error.message)
         }
         do {
-            snapshot = try reader.snapshot(of: group, record)
+            snapshot = try reader.snapshot(of: record)
         } catch let error as StorageError {
             note(nil, error.message)
         }
-        let table = try reader.transaction.open(Schema.entries(group), creating: false)
-        var waiting = WaitingGroup(GroupState(record: record, snapshot: snapshot, table: table))
-        let changes = uncopied.filter { $0.group == group }
-        for batch in changes {
+        let table = try reader.transaction.open(Schema.entries, creating: false)
+        var waiting = WaitingChanges(LogState(record: record, snapshot: snapshot, table: table))
+        for batch in uncopied {
             var state = waiting.state
             do {
                 try state.apply(batch) { index in
@@ -93,7 +90,7 @@ package struct LMDBGroupInspection: Hashable, Sendable {
 
     /// Reads the whole body, piece by piece.
     private mutating func verify(_ snapshot: Snapshot, in directory: DataDirectory) {
-        let file = directory.path(of: SnapshotFile(.finished(snapshot.id), of: group))
+        let file = directory.path(of: .finished(snapshot.id))
         do {
             try snapshot.verify(SnapshotFileReader(StorageFile(opening: file, O_RDONLY), size: snapshot.size))
             isSnapshotIntact = true

@@ -3,7 +3,7 @@ import RaftCore
 import RaftMembership
 
 /// Reads and checks the records in the environment.
-struct GroupReader {
+struct EnvironmentReader {
     let transaction: Transaction
     let main: MDB_dbi
     /// The environment's path, for error messages.
@@ -37,83 +37,78 @@ struct GroupReader {
         }
     }
 
-    /// Returns all groups that were ever written to, in order, and the number of records of unknown kind. That number
-    /// is 0 unless a key is damaged.
-    func content() throws(LMDBError) -> (groups: [GroupID], unknown: Int) {
+    /// Returns whether anything was ever committed, and the number of records of unknown kind. That number is 0 unless
+    /// a key is damaged.
+    func content() throws(LMDBError) -> (hasLog: Bool, unknown: Int) {
         let cursor = try Cursor(transaction, main)
-        var groups: Set<GroupID> = []
+        var hasLog = false
         var unknown = 0
         var item = try cursor.first()
         while let record = item {
-            if let group = Schema.group(of: record.key) {
-                groups.insert(group)
+            if Schema.keysOfLog.contains(where: record.key.elementsEqual) {
+                hasLog = true
             } else if !record.key.elementsEqual(Schema.format), !record.key.elementsEqual(Schema.writeAheadLogNote) {
                 unknown += 1
             }
             item = try cursor.next()
         }
-        return (groups.sorted(), unknown)
+        return (hasLog, unknown)
     }
 
-    /// Returns all groups, or throws if a record is of unknown kind.
-    func groups() throws -> [GroupID] {
-        let (groups, unknown) = try content()
+    /// Throws if a record is of unknown kind.
+    func checkKeys() throws {
+        let unknown = try content().unknown
         guard unknown == 0 else {
             throw StorageError(.damaged, "\(path) is damaged: it has \(unknown) records of an unknown kind")
         }
-        return groups
     }
 
     /// - Parameter expected: Whether a missing hard state is damage.
-    func hardState(of group: GroupID, expected: Bool) throws -> HardState? {
-        let found = try transaction.value(of: Schema.hardState(group), in: main)
+    func hardState(expected: Bool) throws -> HardState? {
+        let found = try transaction.value(of: Schema.hardState, in: main)
         guard (found != nil) == expected else {
-            throw StorageError(
-                .damaged, "\(path), hard state of group \(group): it is \(expected ? "missing" : "unexpected")")
+            throw StorageError(.damaged, "\(path), hard state: it is \(expected ? "missing" : "unexpected")")
         }
         guard let bytes = found else { return nil }
         do {
             return try HardState(decoding: bytes)
         } catch {
-            throw StorageError(error.code, "\(path), hard state of group \(group): \(error)")
+            throw StorageError(error.code, "\(path), hard state: \(error)")
         }
     }
 
-    /// - Parameter record: The group's record, which says whether there must be a snapshot.
-    func snapshot(of group: GroupID, _ record: GroupRecord) throws -> Snapshot? {
-        let found = try transaction.value(of: Schema.snapshot(group), in: main)
+    /// - Parameter record: The record that says whether there must be a snapshot.
+    func snapshot(of record: BoundsRecord) throws -> Snapshot? {
+        let found = try transaction.value(of: Schema.snapshot, in: main)
         guard (found != nil) == record.hasSnapshot else {
-            throw StorageError(
-                .damaged,
-                "\(path), snapshot of group \(group): it is \(record.hasSnapshot ? "missing" : "unexpected")")
+            throw StorageError(.damaged, "\(path), snapshot: it is \(record.hasSnapshot ? "missing" : "unexpected")")
         }
         guard let bytes = found else { return nil }
         let snapshot: Snapshot
         do {
             snapshot = try Snapshot(decoding: bytes)
         } catch {
-            throw StorageError(error.code, "\(path), snapshot of group \(group): \(error)")
+            throw StorageError(error.code, "\(path), snapshot: \(error)")
         }
         guard snapshot.last.index >= record.base.index else {
             throw StorageError(
                 .damaged,
-                "\(path), snapshot of group \(group): it ends at \(snapshot.last), before the log's base "
-                    + "\(record.base)")
+                "\(path), snapshot: it ends at \(snapshot.last), before the log's base \(record.base)")
         }
         return snapshot
     }
 
-    func record(of group: GroupID) throws -> GroupRecord {
-        guard let bytes = try transaction.value(of: Schema.record(group), in: main) else { return GroupRecord() }
-        return try GroupRecord(decoding: bytes, group: group, path: path)
+    func record() throws -> BoundsRecord {
+        guard let bytes = try transaction.value(of: Schema.record, in: main) else { return BoundsRecord() }
+        return try BoundsRecord(decoding: bytes, path: path)
     }
 
-    /// Returns the state that a storage keeps of the group. The table's handle stays valid if the transaction commits.
-    func state(of group: GroupID) throws -> GroupState {
-        var state = GroupState()
-        state.record = try record(of: group)
-        state.snapshot = try snapshot(of: group, state.record)
-        state.table = try transaction.open(Schema.entries(group), creating: false)
+    /// Returns the state that a storage keeps in memory. The table's handle stays valid if the transaction commits.
+    func state() throws -> LogState {
+        var state = LogState()
+        state.record = try self.record()
+        state.snapshot = try snapshot(of: state.record)
+        state.table = try transaction.open(Schema.entries, creating: false)
         state.oldest = state.record.base.index.next
         if let table = state.table {
             let cursor = try Cursor(transaction, table)
@@ -122,16 +117,14 @@ struct GroupReader {
         return state
     }
 
-    /// Returns the hard state, snapshot and log of `group`, with every checksum verified (rule D3).
+    /// Returns the hard state, snapshot and log, with every checksum verified (rule D3).
     /// - Parameters:
     ///   - waiting: The changes that are not in the environment yet.
     ///   - progressed: Called for every entry.
-    func recover(
-        _ group: GroupID, with waiting: WaitingGroup? = nil, progressed: () -> Void = {}
-    ) throws -> RecoveredGroup {
-        var record = try record(of: group)
-        var hardState = try hardState(of: group, expected: record.hasHardState)
-        var snapshot = try snapshot(of: group, record)
+    func recover(with waiting: WaitingChanges? = nil, progressed: () -> Void = {}) throws -> RecoveredLog {
+        var record = try self.record()
+        var hardState = try hardState(expected: record.hasHardState)
+        var snapshot = try snapshot(of: record)
         let end = waiting?.outdatedFrom
         if let waiting, end != nil {
             record = waiting.state.record
@@ -139,20 +132,20 @@ struct GroupReader {
             snapshot = waiting.state.snapshot
         }
         var recovery = LogRecovery(base: record.base)
-        if let table = try transaction.open(Schema.entries(group), creating: false) {
+        if let table = try transaction.open(Schema.entries, creating: false) {
             let cursor = try Cursor(transaction, table)
             var item = try cursor.seek(from: record.base.index.next)
             while let entry = item {
                 if let end, let index = entry.index, index >= end { break }
                 guard let index = entry.index, index >= recovery.next, index <= record.last.index else {
-                    throw StorageError(.damaged, "\(path), group \(group): the log has a record outside its bounds")
+                    throw StorageError(.damaged, "\(path): the log has a record outside its bounds")
                 }
                 progressed()
                 do {
                     while recovery.next < index { try recovery.visitMissing() }
                     try recovery.visit(entry.value)
                 } catch {
-                    throw StorageError(error.code, "\(path), group \(group), \(error.message)")
+                    throw StorageError(error.code, "\(path): \(error.message)")
                 }
                 item = try cursor.next()
             }
@@ -166,7 +159,7 @@ struct GroupReader {
         do {
             return try recovery.finish(hardState: hardState, snapshot: snapshot, last: record.last)
         } catch {
-            throw StorageError(error.code, "\(path), group \(group): \(error.message)")
+            throw StorageError(error.code, "\(path): \(error.message)")
         }
     }
 }

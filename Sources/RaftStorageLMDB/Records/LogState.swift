@@ -2,25 +2,25 @@ import CLMDB
 import RaftCore
 import RaftMembership
 
-/// The state of a group after a commit, kept in memory while the storage is open.
-struct GroupState: Sendable {
-    var record = GroupRecord()
+/// The state of the log after a commit, kept in memory while the storage is open.
+struct LogState: Sendable {
+    var record = BoundsRecord()
     var snapshot: Snapshot?
-    /// The table of the group's entries, or nil before the first entry.
+    /// The table of the entries, or nil before the first entry.
     var table: MDB_dbi?
     /// The first index in the table. At or below the base until purged entries are removed.
     var oldest: LogIndex = 1
 
     var awaitsCleaning: Bool { table != nil && oldest <= record.base.index }
 
-    /// Changes this state as writing `batch` changes the group (rule L7).
+    /// Changes this state as writing `batch` changes the log (rule L7).
     /// - Parameter position: Returns the position of the entry at an index before the batch, or nil if the entry is
     ///   damaged or missing.
     /// - Throws: `StorageError`: `misuse` if the batch does not fit, `damaged` if the log cannot end at its last entry.
     mutating func apply(_ batch: StorageBatch, position: (LogIndex) throws -> LogID?) throws {
         var bounds = LogBounds(base: record.base.index, last: record.last.index, snapshot: snapshot?.last)
         try bounds.apply(batch)
-        func misuse(_ what: String) -> StorageError { StorageError(.misuse, "log of group \(batch.group): \(what)") }
+        func misuse(_ what: String) -> StorageError { StorageError(.misuse, "the log refuses a batch: \(what)") }
         func written(_ index: LogIndex) throws -> LogID? {
             for entries in [batch.entries, batch.repairs] where !entries.isEmpty {
                 if entries.firstIndex <= index, index <= entries.lastIndex {
@@ -32,7 +32,7 @@ struct GroupState: Sendable {
         if let index = batch.truncateAfter, index < record.last.index {
             // The entry there may be intact only after the repairs.
             guard let end = index == record.base.index ? record.base : try written(index) else {
-                throw StorageError(.damaged, "group \(batch.group): log entry \(index) is missing or damaged")
+                throw StorageError(.damaged, "log entry \(index) is missing or damaged")
             }
             record.last = end
         }
@@ -44,8 +44,7 @@ struct GroupState: Sendable {
         }
         if !batch.entries.isEmpty {
             guard batch.entries.term(at: 0) >= record.last.term else {
-                throw misuse(
-                    "entry \(batch.entries.id(at: 0)) has an earlier term than its last entry, \(record.last)")
+                throw misuse("entry \(batch.entries.id(at: 0)) has an earlier term than its last entry, \(record.last)")
             }
             record.last = batch.entries.id(at: batch.entries.count - 1)
         }
@@ -69,16 +68,5 @@ struct GroupState: Sendable {
             record.base = base
         }
         if batch.hardState != nil { record.hasHardState = true }
-    }
-}
-
-extension [GroupID: GroupState] {
-    /// Checks that another group may have entries.
-    /// - Throws: `StorageError` code `misuse`.
-    func checkRoom(for group: GroupID, maximum: Int) throws(StorageError) {
-        let others = lazy.filter { $0.key != group && ($0.value.table != nil || $0.value.record.last != .zero) }
-        guard others.count < maximum else {
-            throw StorageError(.misuse, "log of group \(group): the storage has room for only \(maximum) groups")
-        }
     }
 }

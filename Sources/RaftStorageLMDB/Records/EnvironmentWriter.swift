@@ -2,30 +2,25 @@ import CLMDB
 import RaftCore
 import RaftMembership
 
-/// Applies batches inside one transaction. Its `groups` are valid once the transaction is committed.
-struct GroupWriter {
-    private(set) var groups: [GroupID: GroupState]
+/// Applies batches inside one transaction. Its `state` is valid once the transaction is committed.
+struct EnvironmentWriter {
+    private(set) var state: LogState
 
     private let transaction: Transaction
     private let main: MDB_dbi
-    private let maximumGroups: Int
     /// The environment's path, for error messages.
     private let path: String
 
-    init(
-        _ transaction: Transaction, groups: [GroupID: GroupState], maximumGroups: Int, path: String
-    ) throws(LMDBError) {
+    init(_ transaction: Transaction, state: LogState, path: String) throws(LMDBError) {
         self.transaction = transaction
-        self.maximumGroups = maximumGroups
-        self.groups = groups
+        self.state = state
         self.path = path
         main = try transaction.openMain()
     }
 
     /// Applies a batch in this order: truncation, repairs, entries, snapshot, purge, hard state (rule L7).
     mutating func apply(_ batch: StorageBatch) throws {
-        let group = batch.group
-        let before = groups[group] ?? GroupState()
+        let before = self.state
         var state = before
         try state.apply(batch) { index in
             try before.table.flatMap { try transaction.position(of: index, in: $0) }
@@ -35,21 +30,21 @@ struct GroupWriter {
         }
         if !batch.repairs.isEmpty, let table = before.table { try write(batch.repairs, replacingIn: table) }
         if !batch.entries.isEmpty {
-            let table = try state.table ?? makeTable(for: group)
+            let table = try state.table ?? makeTable()
             state.table = table
             try append(batch.entries, to: table)
         }
         if let snapshot = batch.snapshot {
             // The caller has checked that the snapshot's body is finished.
-            try transaction.put(snapshot.encoded(), as: Schema.snapshot(group), in: main)
+            try transaction.put(snapshot.encoded(), as: Schema.snapshot, in: main)
         }
         if let hardState = batch.hardState {
-            try transaction.put(hardState.encoded(), as: Schema.hardState(group), in: main)
+            try transaction.put(hardState.encoded(), as: Schema.hardState, in: main)
         }
         if state.record != before.record {
-            try transaction.put(state.record.encoded(for: group), as: Schema.record(group), in: main)
+            try transaction.put(state.record.encoded(), as: Schema.record, in: main)
         }
-        groups[group] = state
+        self.state = state
     }
 
     /// Notes which records of the write-ahead log are in the environment.
@@ -60,28 +55,24 @@ struct GroupWriter {
     /// Writes a record again without a change, so that the transaction counts.
     func touch() throws { try transaction.put(Schema.encodedVersion, as: Schema.format, in: main) }
 
-    /// Removes at most `limit` purged entries from the tables.
+    /// Removes at most `limit` purged entries from the table.
     mutating func clean(atMost limit: Int) throws {
+        guard limit > 0, state.awaitsCleaning, let table = state.table else { return }
+        let cursor = try Cursor(transaction, table)
         var rest = limit
-        for group in groups.keys.sorted() {
-            guard rest > 0 else { return }
-            guard var state = groups[group], state.awaitsCleaning, let table = state.table else { continue }
-            let cursor = try Cursor(transaction, table)
-            state.oldest = state.record.base.index.next
-            while let index = try cursor.first()?.index, index <= state.record.base.index {
-                if rest == 0 {
-                    state.oldest = index
-                    break
-                }
-                try cursor.delete()
-                rest -= 1
+        while let index = try cursor.first()?.index, index <= state.record.base.index {
+            guard rest > 0 else {
+                state.oldest = index
+                return
             }
-            groups[group] = state
+            try cursor.delete()
+            rest -= 1
         }
+        state.oldest = state.record.base.index.next
     }
 
     /// Removes the entries after `index`.
-    private func truncate(_ state: GroupState, after index: LogIndex) throws {
+    private func truncate(_ state: LogState, after index: LogIndex) throws {
         guard let table = state.table else { return }
         if index == state.record.base.index, !state.awaitsCleaning { return try transaction.removeAll(in: table) }
         let cursor = try Cursor(transaction, table)
@@ -106,10 +97,9 @@ struct GroupWriter {
         }
     }
 
-    private func makeTable(for group: GroupID) throws -> MDB_dbi {
-        try groups.checkRoom(for: group, maximum: maximumGroups)
-        guard let made = try transaction.open(Schema.entries(group), creating: true) else {
-            throw StorageError(.io, "\(path): the table of group \(group) cannot be created")
+    private func makeTable() throws -> MDB_dbi {
+        guard let made = try transaction.open(Schema.entries, creating: true) else {
+            throw StorageError(.io, "\(path): the table of entries cannot be created")
         }
         return made
     }

@@ -1,21 +1,21 @@
 import RaftCore
 import RaftMembership
 
-/// The changes of a group that are in the write-ahead log and not yet in LMDB (rule D13).
+/// The changes that are in the write-ahead log and not yet in LMDB (rule D13).
 ///
 /// Entries below the lowest index that waits are read from LMDB, and all others from here.
-struct WaitingGroup: Sendable {
-    /// The state of the group after all changes.
-    var state: GroupState
+struct WaitingChanges: Sendable {
+    /// The state of the log after all changes.
+    var state: LogState
     /// The last hard state that waits.
     private(set) var hardState: HardState?
     /// The entries that wait, consecutive and oldest first, with the numbers of their records.
     private var parts: [(record: UInt64, entries: EntryBatch)] = []
 
-    /// The last record with changes of the group.
+    /// The last record with changes.
     private var lastRecord: UInt64 = 0
 
-    init(_ state: GroupState) { self.state = state }
+    init(_ state: LogState) { self.state = state }
 
     /// The lowest index that waits, or nil if no entries wait.
     var firstIndex: LogIndex? { parts.first?.entries.firstIndex }
@@ -24,8 +24,8 @@ struct WaitingGroup: Sendable {
     var outdatedFrom: LogIndex? { lastRecord == 0 ? nil : firstIndex ?? state.record.last.index.next }
 
     /// Adds a batch without repairs.
-    /// - Parameter state: The state of the group after the batch.
-    mutating func add(_ batch: StorageBatch, of record: UInt64, leadingTo state: GroupState) {
+    /// - Parameter state: The state of the log after the batch.
+    mutating func add(_ batch: StorageBatch, of record: UInt64, leadingTo state: LogState) {
         if let index = batch.truncateAfter { truncate(after: index) }
         if !batch.entries.isEmpty { parts.append((record, batch.entries)) }
         // A base after the last entry empties the log.
