@@ -54,7 +54,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
 	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
-	check-page check-sqlite test-system trace-levels trace-cost budget core bench lint docs release static install deb deps
+	check-page check-sqlite test-system trace-levels trace-cost budget bench lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -248,10 +248,6 @@ trace-cost: deps ## Speed: measure the cost of tracing
 budget: BUILD := .build
 budget: deps ## Speed: compare the cost of a write with scripts/budget.txt
 	@scripts/check-budget.sh $(BUILD)
-
-# How large the core is, and how many files one write enters.
-core: deps
-	@scripts/describe-core.sh
 
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.
 # TABLE=large has the goals for tails and a large state, TABLE=growth the cost of more keys, bytes and nodes.
