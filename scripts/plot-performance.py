@@ -11,7 +11,8 @@ is the median of all runs with that number of clients. Lines that name a system,
 give one curve for each system.
 
 --growth    draws the cost of a write against keys, size of values and nodes, from `raft-bench --table growth`
---timeline  draws the latency over time with the snapshots marked, from `raft-bench --table large` or `--snapshots`
+--timeline  draws the latency over time with the snapshots marked, from `raft-bench --table large` or `--snapshots`.
+            It has thousands of points, and each spike counts, so its PICTURE must be a PNG
 """
 import json
 import os
@@ -24,6 +25,8 @@ kind = arguments.pop(0) if arguments[:1] in (["--growth"], ["--timeline"]) else 
 if len(arguments) < 2 or arguments[0].startswith("--"):
     print(__doc__, file=sys.stderr)
     sys.exit(64)
+if kind == "--timeline" and not arguments[0].endswith(".png"):
+    sys.exit(f"plot-performance: a timeline has too many points for {arguments[0]}: name a file that ends in .png")
 try:
     from matplotlib import rcParams, ticker
     from matplotlib.figure import Figure
@@ -139,4 +142,4 @@ try:
     draw(picture, [read(argument) for argument in arguments[1:]])
 except (OSError, ValueError, LookupError) as error:
     sys.exit(f"plot-performance: {' '.join(arguments[1:])} has no results for this drawing: {error!r}")
-picture.savefig(arguments[0], metadata={"Date": None})
+picture.savefig(arguments[0], dpi=150, metadata={"Date": None})

@@ -77,16 +77,16 @@ def show_comparison():
 
 
 def draw(name, lines, *options):
-    """Draws results into the file performance-NAME.svg beside the page, if there is a page."""
+    """Draws results into the file performance-NAME beside the page, if there is a page."""
     if page:
         plot = pathlib.Path(__file__).with_name("plot-performance.py")
-        subprocess.run([plot, *options, page.parent / f"performance-{name}.svg", "/dev/stdin"],
+        subprocess.run([plot, *options, page.parent / f"performance-{name}", "/dev/stdin"],
                        input="\n".join(map(json.dumps, lines)), text=True, check=True)
 
 
 def draw_comparison():
     for workload in "writes", "reads":
-        draw(workload, [line for _, ours, others in compared("go", workload) for line in ours + others])
+        draw(f"{workload}.svg", [line for _, ours, others in compared("go", workload) for line in ours + others])
 
 
 def number(value):
@@ -131,14 +131,14 @@ def show_large():
             [f"{tail['keys']:,}", f"{tail['ops_s']:,.0f}", " / ".join(number(tail[f"p{rank}_ms"]) for rank in (50, 99, 999)),
              f"{tail['steal'] * 100:.0f} %", f"{tail['duration_s']:,.0f}", f"{tail['snapshots']}", number(tail["snapshot_mb"])]
             for tail in sorted(tails, key=lambda tail: tail["keys"])])
-        draw("timeline", lines, "--timeline")
-        text.append("![The latency of writes over time, with the snapshots of each node marked](performance-timeline.svg)\n")
+        draw("timeline.png", lines, "--timeline")
+        text.append("![The latency of writes over time, with the snapshots of each node marked](performance-timeline.png)\n")
 
 
 def show_growth():
     describe_host("growth")
     lines = latest("growth")
-    draw("growth", lines, "--growth")
+    draw("growth.svg", lines, "--growth")
     text.append("![Writes per second and CPU time, against keys, size of values and nodes](performance-growth.svg)\n")
     head = ["clients", "writes/s", "latency in ms", "CPU time in µs", "bytes to disk", "leader's memory in MB"]
     for row, title, name in (("keys", "More keys", "keys"), ("size", "Larger values", "bytes"),
