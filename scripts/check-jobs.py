@@ -9,23 +9,23 @@ usage: scripts/check-jobs.py PROGRAM [KILLS]
 import http.client
 import json
 import random
-import socket
 import sqlite3
-import subprocess
 import sys
-import tempfile
-import threading
 import time
+
+sys.dont_write_bytecode = True
+from lib.cluster import Cluster, background, free_addresses, split, wait_until
 
 NODES = [1, 2, 3]
 program, kills = sys.argv[1], int(sys.argv[2]) if sys.argv[2:] else 6
-ports, processes, enqueued, completed = {}, {}, [], set()
+ports = {node: split(address)[1] for node, address in zip(NODES, free_addresses(28100))}
+enqueued, completed = [], set()
 is_producing, is_working = True, True
 
 
-def start(node):
-    command = [program, str(node), "--port", str(ports[node]), "--folder", folder, "--claim", "1000"]
-    processes[node] = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+class Jobs(Cluster):
+    def start(self, node):
+        self.launch(node, [program, str(node), "--port", str(ports[node]), "--folder", self.directory, "--claim", "1000"])
 
 
 def request(method, path):
@@ -64,48 +64,27 @@ def work():
 
 
 def rows(node):
-    database = sqlite3.connect(f"file:{folder}/{node}.sqlite?mode=ro", uri=True)
+    database = sqlite3.connect(f"file:{cluster.directory}/{node}.sqlite?mode=ro", uri=True)
     try:
         return database.execute("SELECT name, attempt, isDone FROM job ORDER BY id").fetchall()
     finally:
         database.close()
 
 
-def wait_until(what, condition):
-    end = time.monotonic() + 60
-    while not condition():
-        if time.monotonic() > end:
-            sys.exit(f"FAILED: waited a minute until {what}")
-        time.sleep(0.05)
-
-
-with tempfile.TemporaryDirectory() as folder:
-    try:
-        for node in NODES:
-            with socket.create_server(("127.0.0.1", 0)) as server:
-                ports[node] = server.getsockname()[1]
-            start(node)
-        threads = [threading.Thread(target=task, daemon=True) for task in [produce] + 4 * [work]]
-        for thread in threads:
-            thread.start()
-        for kill in range(kills):
-            count, node = len(enqueued), NODES[kill % 3]
-            wait_until("more jobs were enqueued", lambda: len(enqueued) > count + 30)
-            processes[node].kill()
-            processes[node].wait()
-            start(node)
-        is_producing = False
-        threads[0].join(60)
-        wait_until("all jobs were completed", lambda: {name for name, _ in set(completed)} >= set(enqueued))
-        is_working = False
-        expected = sorted((name, attempt, 1) for name, attempt in completed)
-        wait_until("each database had the accepted attempts", lambda: all(sorted(rows(n)) == expected for n in NODES))
-        for process in processes.values():
-            process.terminate()
-        if any(process.wait(30) for process in processes.values()):
-            sys.exit("FAILED: a process did not end well at SIGTERM")
-        repeats = sum(attempt > 1 for _, attempt in completed)
-        print(f"{len(enqueued)} jobs and {kills} kills: each job was completed once, {repeats} after a claim had ended")
-    finally:
-        for process in processes.values():
-            process.kill()
+with Jobs("jobs", NODES) as cluster:
+    threads = [background(task) for task in [produce] + 4 * [work]]
+    for kill in range(kills):
+        count, node = len(enqueued), NODES[kill % 3]
+        wait_until("more jobs were enqueued", lambda: len(enqueued) > count + 30, pause=0.05)
+        cluster.kill(node)
+        cluster.start(node)
+    is_producing = False
+    threads[0].join(60)
+    wait_until("all jobs were completed", lambda: {name for name, _ in set(completed)} >= set(enqueued))
+    is_working = False
+    expected = sorted((name, attempt, 1) for name, attempt in completed)
+    wait_until("each database had the accepted attempts", lambda: all(sorted(rows(n)) == expected for n in NODES))
+    if any([cluster.stop(node) for node in NODES]):
+        sys.exit("FAILED: a process did not end well at SIGTERM")
+    repeats = sum(attempt > 1 for _, attempt in completed)
+    print(f"{len(enqueued)} jobs and {kills} kills: each job was completed once, {repeats} after a claim had ended")

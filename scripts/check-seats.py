@@ -15,14 +15,14 @@ import itertools
 import json
 import random
 import re
-import shutil
-import socket
 import statistics
 import subprocess
 import sys
-import tempfile
 import threading
 import time
+
+sys.dont_write_bytecode = True
+from lib.cluster import Cluster, free_addresses, split
 
 NODES = [1, 2, 3]
 now = time.monotonic
@@ -49,27 +49,21 @@ def wait_until(what, condition, seconds=30):
         time.sleep(0.01)
 
 
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        return server.getsockname()[1]
-
-
-class Cluster:
-    def __init__(self, program, folder, hold):
-        self.command = [program, "--folder", folder, "--hold", str(hold)]
-        self.folder = folder
-        self.ports = {node: free_port() for node in NODES}
-        self.processes = {}
+class Seats(Cluster):
+    def __init__(self, program, hold):
+        super().__init__("seats", NODES)
+        self.command = [program, "--folder", self.directory, "--hold", str(hold)]
+        self.ports = {node: split(address)[1] for node, address in zip(NODES, free_addresses(28200))}
         self.terms = {}  # the node that has reported in each term, and the time of its first report
         self.outages = []  # the start and the end of each time without a leader
 
     def start(self, node):
         command = self.command + [str(node), "--port", str(self.ports[node])]
-        self.processes[node] = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.launch(node, command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         start(self.read_log, node, self.processes[node].stdout)
 
     def read_log(self, node, lines):
-        with open(f"{self.folder}/{node}.log", "a", buffering=1) as log:
+        with open(f"{self.directory}/{node}.log", "a", buffering=1) as log:
             for line in lines:
                 if report := re.search(r"report of term (\d+)", line):
                     if self.terms.setdefault(int(report[1]), (node, now()))[0] != node:
@@ -97,8 +91,7 @@ class Cluster:
 
     def kill_leader(self):
         term, node, killed = self.term(), self.leader(), now()
-        self.processes[node].kill()
-        self.processes[node].wait()
+        self.kill(node)
         wait_until("another process leads", lambda: self.term() > term)
         self.outages.append((killed, self.terms[self.term()][1]))
         self.start(node)
@@ -219,8 +212,6 @@ def check_changes(cluster, guests, readers, options):
 
 
 def run(cluster, options):
-    for node in NODES:
-        cluster.start(node)
     wait_until("the cluster is formed", lambda: cluster.terms and all(map(cluster.plan, NODES)))
     guests, readers = Guests(cluster, options.hold / 1000), [Reader(cluster, node) for node in NODES]
     for reader in readers:
@@ -241,9 +232,8 @@ def run(cluster, options):
     print(f"{options.kills} leaders killed, {len(cluster.terms)} leaders in all; without a leader for {outages or 0} ms")
     check_changes(cluster, guests, readers, options)
     # The readers are still connected.
-    for node, process in cluster.processes.items():
-        process.terminate()
-        if status := process.wait(30):
+    for node in NODES:
+        if status := cluster.stop(node):
             failures.append(f"process {node} ended with status {status} after SIGTERM")
 
 
@@ -255,19 +245,13 @@ def main():
     parser.add_argument("--rate", type=int, default=200, help="the greatest number of reservations in a second (200)")
     parser.add_argument("--late", type=int, default=100, help="the milliseconds that a reservation may end late (100)")
     options = parser.parse_args()
-    folder = tempfile.mkdtemp(prefix="seats-")
-    cluster = Cluster(options.program, folder, options.hold)
-    try:
-        run(cluster, options)
-    except (TimeoutError, subprocess.TimeoutExpired) as error:
-        failures.append(str(error))
-    finally:
-        for process in cluster.processes.values():
-            process.kill()
-            process.wait()
-    if failures:
-        sys.exit("".join(f"FAILED: {failure}\n" for failure in failures[:20]) + f"The logs are in {folder}.")
-    shutil.rmtree(folder)
+    with Seats(options.program, options.hold) as cluster:
+        try:
+            run(cluster, options)
+        except (TimeoutError, subprocess.TimeoutExpired) as error:
+            failures.append(str(error))
+        if failures:
+            sys.exit("\n".join(f"FAILED: {failure}" for failure in failures[:20]))
 
 
 main()

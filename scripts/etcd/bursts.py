@@ -6,7 +6,7 @@ state. The last burst has all others at once. BINARIES is the directory of raftd
 """
 import argparse, contextlib, json, pathlib, re, resource, socket, struct, sys, threading, time
 from api import METHODS, JSONClient, Refused, encode, to_json
-from cluster import NODES, Cluster, background, split
+from cluster import NODES, EtcdCluster, background, split
 from fuzz import END_HEADERS, HEADERS, call, data, frame, greeting, headers, message, now, post, streams
 
 # The keys of the store. They are the most that one command may visit, return in few items, and return in many.
@@ -271,7 +271,7 @@ def main():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     threading.stack_size(256 << 10)
     threading.excepthook = lambda crash: failures.append(f"this script has a fault: {crash.exc_value!r}")
-    with Cluster() as cluster:
+    with EtcdCluster() as cluster:
         fill(JSONClient(cluster.addresses[cluster.leader()], 60))
         for name, kinds in [(kind.__name__, [kind]) for kind in BURSTS] + [("all", BURSTS)]:
             if options.burst and name not in options.burst:

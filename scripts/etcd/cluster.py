@@ -5,46 +5,33 @@ The command gets these variables: ENDPOINTS, the URLs of all gateways with comma
 does not lead; and with --tls CERTIFICATES, a directory from make-certificates.sh. It can call `cluster.py --kill-leader`.
 BINARIES is the directory of raftd; by default .build/static/release.
 """
-import argparse, contextlib, os, pathlib, shutil, signal, socket, ssl, subprocess, sys, tempfile, threading, time
+import argparse, contextlib, os, pathlib, shutil, socket, ssl, subprocess, sys, time
 from api import JSONClient, Refused
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-BINARIES = pathlib.Path(os.environ.get("BINARIES") or ROOT / ".build/static/release").resolve()
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, proxy, split
+
 SYSTEM = os.environ.get("SYSTEM", "raftd")  # With real etcd in its place, a check tests itself.
 NODES = range(3)
 
 
-def background(work, *arguments):
-    thread = threading.Thread(target=work, args=arguments, daemon=True)
-    thread.start()
-    return thread
-
-
-def free_ports():
-    """Yields unused ports below those of outgoing connections, which could take the port of a killed node."""
-    for port in range(int(os.environ.get("PORT", 25500)) + 10, 32768):
-        with contextlib.suppress(OSError):
-            socket.create_server(("127.0.0.1", port)).close()
-            yield port
-
-
-class Cluster:
+class EtcdCluster(Cluster):
     """Three processes of raftd or of etcd, with default settings. Their numbers are 0 to 2."""
 
     def __init__(self, system=SYSTEM, tls=False, partitions=False):
-        self.system, self.processes, self.tls = system, {}, None
-        self.program = shutil.which(BINARIES / "raftd" if system == "raftd" else "etcd")
+        self.system, self.tls = system, None
+        self.program = shutil.which(binaries() / "raftd" if system == "raftd" else "etcd")
         if not self.program:
-            sys.exit(f"{BINARIES}/raftd is missing: run `make static`, or set BINARIES" if system == "raftd"
+            sys.exit(f"{binaries()}/raftd is missing: run `make static`, or set BINARIES" if system == "raftd"
                      else "etcd is missing: check.sh and compare.sh get it")
-        self.directory = pathlib.Path(tempfile.mkdtemp(prefix=f"{system}-cluster."))
-        ports = free_ports()
-        self.addresses, self.listening, self.proxies = ([f"127.0.0.1:{next(ports)}" for _ in NODES] for _ in range(3))
+        super().__init__(f"{system}-cluster", NODES, binaries())
+        free = free_addresses(25500)
+        self.addresses, self.listening, self.proxies = ([next(free) for _ in NODES] for _ in range(3))
         self.peers = self.proxies if partitions else self.listening
         self.urls = [("https://" if tls else "http://") + address for address in self.addresses]
         self.cut = set()  # Pairs of a sender and a receiver between which no byte moves.
         for node in NODES if partitions else []:
-            background(self.accept, node, socket.create_server(split(self.proxies[node])))
+            proxy(self.proxies[node], self.listening[node], lambda port, node=node: self.readers(self.owner(port), node))
         self.certificates = self.directory / "certificates"
         if tls:
             subprocess.run([ROOT / "scripts/make-certificates.sh", "--cluster", "check", "--hosts", "127.0.0.1",
@@ -53,63 +40,31 @@ class Cluster:
             self.tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
             self.tls.load_cert_chain(self.certificates / "client-read.pem", self.certificates / "client-read.key")
 
-    def __enter__(self):
-        signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-        try:
-            for node in NODES:
-                self.start(node)
-            self.leader()
-        except BaseException as error:
-            self.__exit__(error)
-            raise
-        return self
-
-    def __exit__(self, error, *_):
-        ended = [node for node, process in self.processes.items() if process.poll() is not None]
-        for node in list(self.processes):
-            self.kill(node)
-        for node in ended:
-            lines = (self.directory / f"{node}.log").read_text(errors="replace").splitlines()
-            print(f"FAILED: node {node + 1} has ended by itself:", *lines[-15:], sep="\n", file=sys.stderr)
-        if not error and not ended:
-            return shutil.rmtree(self.directory)
-        print(f"the logs of the nodes are in {self.directory}", file=sys.stderr)
-        if not error:
-            sys.exit(1)
-
-    def arguments(self, node):
-        data = self.directory / str(node)
-        if self.system == "etcd":
-            members = ",".join(f"{other}=http://{self.peers[other]}" for other in NODES)
-            return ["--name", str(node), "--data-dir", data, "--initial-cluster", members, "--log-level", "error",
-                    "--listen-peer-urls", "http://" + self.listening[node],
-                    "--initial-advertise-peer-urls", "http://" + self.peers[node],
-                    "--listen-client-urls", self.urls[node], "--advertise-client-urls", self.urls[node]]
-        files = f"{self.certificates}/member-{node + 1}"
-        data.with_suffix(".yaml").write_text(f"""
-cluster: check
-node: {{ id: {node + 1}, data: "{data}" }}
-transport: {{ listen: ["tcp:{self.listening[node]}"], unix: {{ allowInsecureTCP: {str(not self.tls).lower()} }} }}
-clients: {{ listen: ["unix:{data}.sock"] }}
-members: {[f"{other + 1}=tcp:{self.peers[other]}" for other in NODES]}
-bootstrap: true
-gateways: {{ etcd: {{ listen: ["tcp:{self.addresses[node]}"] }} }}
-tracing: {{ sink: stderr }}
-""" + (f"tls: {{ certificate: {files}.pem, key: {files}.key, authorities: {self.certificates}/authorities.pem }}\n"
-       if self.tls else ""))
-        return ["run", "--config", data.with_suffix(".yaml")]
+    def form(self):
+        super().form()
+        self.leader()
 
     def start(self, node):
-        # A backtrace can take a minute, in which a crash looks like a node that hangs.
-        variables = {"SWIFT_BACKTRACE": "enable=no", **os.environ}
-        with open(self.directory / f"{node}.log", "a") as log:
-            self.processes[node] = subprocess.Popen(
-                [self.program, *self.arguments(node)], stdout=log, stderr=log, env=variables)
-
-    def kill(self, node):
-        process = self.processes.pop(node)
-        process.kill()
-        process.wait()
+        data = f"{self.directory}/{node}"
+        if self.system == "etcd":
+            members = ",".join(f"{other}=http://{self.peers[other]}" for other in NODES)
+            return self.launch(node, [
+                self.program, "--name", str(node), "--data-dir", data, "--initial-cluster", members, "--log-level", "error",
+                "--listen-peer-urls", "http://" + self.listening[node],
+                "--initial-advertise-peer-urls", "http://" + self.peers[node],
+                "--listen-client-urls", self.urls[node], "--advertise-client-urls", self.urls[node]])
+        settings = {
+            "node": {"id": node + 1, "data": data},
+            "transport": {"listen": [f"tcp:{self.listening[node]}"], "unix": {"allowInsecureTCP": not self.tls}},
+            "members": [f"{other + 1}=tcp:{self.peers[other]}" for other in NODES],
+            "bootstrap": True,
+            "gateways": {"etcd": {"listen": [f"tcp:{self.addresses[node]}"]}},
+        }
+        if self.tls:
+            files = f"{self.certificates}/member-{node + 1}"
+            settings["tls"] = {"certificate": f"{files}.pem", "key": f"{files}.key",
+                               "authorities": f"{self.certificates}/authorities.pem"}
+        self.launch_raftd(node, self.write_settings(node, settings))
 
     def leader(self):
         """Waits until all nodes can read and name the same leader, and returns it."""
@@ -130,17 +85,13 @@ tracing: {{ sink: stderr }}
 
     # MARK: Partitions. Members reach each other through a proxy, which holds bytes back as a broken network does.
 
-    def accept(self, node, listener):
-        while True:
-            incoming, (_, port) = listener.accept()
-            try:
-                outgoing = socket.create_connection(split(self.listening[node]))
-            except OSError:
-                incoming.close()
-                continue
-            caller = self.owner(port)
-            background(self.forward, incoming, outgoing, (caller, node))
-            background(self.forward, outgoing, incoming, (node, caller))
+    def readers(self, caller, node):
+        def read(source, link):
+            data = source.recv(65536)
+            while data and link in self.cut:
+                time.sleep(0.01)
+            return data
+        return (lambda source: read(source, (caller, node))), (lambda source: read(source, (node, caller)))
 
     def owner(self, port):
         """Returns the node that has a connection from this port."""
@@ -152,21 +103,6 @@ tracing: {{ sink: stderr }}
                     with contextlib.suppress(OSError):
                         if os.readlink(file) in names:
                             return node
-
-    def forward(self, source, target, link):
-        with contextlib.suppress(OSError):
-            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(65536):
-                while link in self.cut:
-                    time.sleep(0.01)
-                target.sendall(data)
-        with contextlib.suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
-
-
-def split(address):
-    host, port = address.split(":")
-    return host, int(port)
 
 
 def kill_leaders(cluster, listener):
@@ -190,7 +126,7 @@ def main():
         with socket.socket(socket.AF_UNIX) as control:
             control.connect(os.environ["CLUSTER_CONTROL"])
             return print(control.recv(100).decode())
-    with Cluster(tls=options.tls) as cluster:
+    with EtcdCluster(tls=options.tls) as cluster:
         control = str(cluster.directory / "control")
         background(kill_leaders, cluster, socket.create_server(control, family=socket.AF_UNIX))
         variables = {"ENDPOINTS": ",".join(cluster.urls), "FOLLOWER": cluster.urls[cluster.leader() - 1],

@@ -5,7 +5,7 @@ DIRECTORY/comparison.json, for scripts/show-performance.py. BINARIES is the dire
 """
 import argparse, datetime, json, os, pathlib, re, subprocess, sys, tempfile, time
 from api import JSONClient, encode
-from cluster import ROOT, Cluster
+from cluster import ROOT, EtcdCluster
 
 KEY, VALUE = b"key-000000000000", b"v" * 256
 H2LOAD = {"writes": (1, 64, 1024), "reads": (64, 1024)}  # The numbers of clients that h2load measures too.
@@ -59,7 +59,7 @@ def h2load(cluster, workload, clients, seconds):
 
 def turn(system, options):
     """Yields one result for each row."""
-    with Cluster(system) as cluster:
+    with EtcdCluster(system) as cluster:
         version = re.search(r"\d+\.\d+\.\d+", output(cluster.program, "--version"))[0]
         go(cluster, "fill", 1, 0)
         rows = [(go, workload, count) for workload in H2LOAD for count in options.clients]

@@ -5,7 +5,7 @@ of HTTP, and a lost quorum. Real etcd passes it too: `SYSTEM=etcd check.sh edges
 import concurrent.futures, hashlib, http.client, json, queue, socket, sys, time, traceback
 import grpc
 from api import METHODS, Refused, connect, decode, encode
-from cluster import NODES, Cluster, split
+from cluster import NODES, EtcdCluster, split
 
 pool = concurrent.futures.ThreadPoolExecutor(8)
 
@@ -188,7 +188,7 @@ def check_lost_quorum():
     equal([fetch("GET", path)[0] for path in ("/health?serializable=true", "/livez", "/health")], [200, 200, 503])
 
 
-with Cluster() as cluster:
+with EtcdCluster() as cluster:
     leader = cluster.leader()
     follower = (leader + 1) % len(NODES)
     binary, text = (connect(f"{scheme}://{cluster.addresses[follower]}") for scheme in ("grpc", "http"))

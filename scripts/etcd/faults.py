@@ -9,7 +9,7 @@
 import argparse, bisect, collections, itertools, queue, random, signal, sys, threading, time, traceback
 import grpc
 from api import METHODS, Refused, connect, decode, encode
-from cluster import NODES, Cluster, background
+from cluster import NODES, EtcdCluster, background
 
 KEYS = [b"key/%d" % number for number in range(6)]
 ALL = {"key": b"\0", "range_end": b"\0"}
@@ -305,7 +305,7 @@ def main():
     options = parser.parse_args()
     if options.model:
         return run([(f"127.0.0.1:{options.model}", f"127.0.0.1:{options.model + 1}")], options)
-    with Cluster(partitions=True) as cluster:
+    with EtcdCluster(partitions=True) as cluster:
         run([(address, address) for address in cluster.addresses], options, cluster)
 
 

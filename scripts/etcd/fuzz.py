@@ -4,7 +4,7 @@ an honest client. The attacks take turns, so that a failure names its attack. BI
 """
 import argparse, collections, contextlib, json, pathlib, random, re, socket, struct, sys, threading, time
 from api import FIELDS, METHODS, JSONClient, Refused, encode, to_json, varint
-from cluster import NODES, Cluster, background, split
+from cluster import NODES, EtcdCluster, background, split
 
 DATA, HEADERS, RESET, SETTINGS, PING, WINDOW, CONTINUATION = 0, 1, 3, 4, 6, 8, 9
 END_STREAM, END_HEADERS = 1, 4
@@ -254,7 +254,7 @@ def main():
     options, tally, failures = parser.parse_args(), collections.Counter(), []
     threading.excepthook = lambda crash: failures.append(f"this script has a fault: {crash.exc_value!r}")
     kinds = [kind for kind in ATTACKS if options.attack in (None, kind.__name__)]
-    with Cluster() as cluster:
+    with EtcdCluster() as cluster:
         for number in range(4):
             JSONClient(cluster.addresses[0]).call("Put", {"key": b"large/%d" % number, "value": bytes(256 << 10)})
         JSONClient(cluster.addresses[0]).call("LeaseGrant", {"ID": 7, "TTL": 100_000})

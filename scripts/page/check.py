@@ -8,7 +8,7 @@ import argparse, json, pathlib, re, shutil, signal, subprocess, sys, tempfile, t
 
 sys.dont_write_bytecode = True
 from browser import Browser
-from cluster import NODES, RAFTD, ROOT, Cluster, background
+from cluster import NODES, RAFTD, ROOT, PageCluster, background
 
 README_PICTURE = ROOT / "Sources/RaftDaemon/Documentation.docc/operator-page.png"
 WIDE, NARROW = 1120, 360
@@ -196,8 +196,8 @@ def check_hostile_text(cluster):
     save_pictures("hostile-text")
 
 
-def check_all(directory):
-    with Cluster(directory / "faults") as cluster:
+def check_all():
+    with PageCluster() as cluster:
         viewer, killed = check_healthy(cluster)
         leader = check_killed_leader(cluster, killed)
         check_keyboard(killed)
@@ -206,7 +206,7 @@ def check_all(directory):
         expect("the console has no errors", lambda: browser.errors, [], seconds=0)
         check_lost_node(cluster, viewer)
         browser.call("Page.navigate", url="about:blank")
-    with Cluster(directory / "hostile", socket_name=HOSTILE) as hostile:
+    with PageCluster(socket_name=HOSTILE) as hostile:
         check_hostile_text(hostile)
         expect("the console still has no errors", lambda: browser.errors, [], seconds=0)
     allowed = {page + path for page in [*cluster.pages.values(), *hostile.pages.values()] for path in ["", "cluster.json"]}
@@ -225,13 +225,13 @@ if options.readme:
     need("pngquant", "pngquant")
 options.pictures.mkdir(parents=True, exist_ok=True)
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-work = pathlib.Path(tempfile.mkdtemp(prefix="raft-page."))
+work = pathlib.Path(tempfile.mkdtemp(prefix="raft-browser."))
 browser = Browser(work)
 try:
     browser.emulate(WIDE, "light")
-    check_all(work)
+    check_all()
 except BaseException:
-    print(f"the logs are in {work}", file=sys.stderr)
+    print(f"the files of the browser are in {work}", file=sys.stderr)
     raise
 finally:
     browser.close()

@@ -7,7 +7,7 @@ each become a new cluster. BINARIES is the directory of raftd and raftctl.
 import io, json, os, sqlite3, subprocess, sys, tempfile
 
 sys.dont_write_bytecode = True
-from cluster import BINARIES, ROOT, Cluster, check
+from cluster import ROOT, SQLCluster, check
 
 try:
     import alembic, django
@@ -103,7 +103,7 @@ def compare(what, cluster, plain):
 with tempfile.TemporaryDirectory() as folder:
     path = f"{folder}/plain.db"
     plain = sqlite3.connect(path, isolation_level=None)
-    with Cluster() as cluster:
+    with SQLCluster() as cluster:
         for scripts in django_scripts(path), alembic_scripts():
             for name, script in scripts:
                 plain.executescript(script)
@@ -113,9 +113,9 @@ with tempfile.TemporaryDirectory() as folder:
                 plain.executescript(rows)
                 run(cluster, rows)
         cluster.must("verify")
-    with Cluster() as cluster:
+    with SQLCluster() as cluster:
         run(cluster, "\n".join(plain.iterdump()))
         compare("the dump", cluster, plain)
-    with Cluster(restoring=path) as cluster:
+    with SQLCluster(restoring=path) as cluster:
         compare("the file", cluster, plain)
         cluster.must("verify")

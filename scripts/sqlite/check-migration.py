@@ -9,38 +9,34 @@ usage: scripts/sqlite/check-migration.py DIRECTORY    (with MigratingService and
 import contextlib
 import pathlib
 import sqlite3
-import subprocess
 import sys
-import tempfile
-import time
+
+sys.dont_write_bytecode = True
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from lib.cluster import Cluster, wait_until
 
 NODES = [1, 2, 3]
-programs = pathlib.Path(sys.argv[1])
-processes = {}
+
+
+class Services(Cluster):
+    def start(self, node, release="first"):
+        """Starts a node with a release, in place of the one that runs."""
+        if node in self.processes:
+            stop(node)
+        with open(self.directory / f"{node}.out", "a") as out:
+            self.launch(node, [self.programs / "MigratingService", release, str(node), self.directory], stdout=out)
+
+    def client_socket(self, node):
+        return f"{self.directory}/{node}.admin.sock"
 
 
 def fail(message):
-    for node in NODES:
-        print(f"the log of node {node} ends with:", *(folder / f"{node}.log").read_text().splitlines()[-10:], sep="\n  ")
-    sys.exit(f"{raftctl('status').stdout}\nFAILED: {message}")
-
-
-def raftctl(*arguments):
-    endpoints = [word for node in NODES for word in ("--endpoint", f"unix:{folder}/{node}.admin.sock")]
-    return subprocess.run([programs / "raftctl", *endpoints, "--timeout", "30s", *arguments], capture_output=True, text=True)
-
-
-def wait_until(what, condition):
-    end = time.monotonic() + 90
-    while not condition():
-        if time.monotonic() > end:
-            fail(f"waited in vain until {what}")
-        time.sleep(0.2)
+    sys.exit(f"{cluster.raftctl('status').stdout}\nFAILED: {message}")
 
 
 def wait_for_status(*texts):
     def has_texts():
-        status = raftctl("status").stdout
+        status = cluster.raftctl("status").stdout
         if "has refused the command" in status:
             fail("the members have refused different commands")
         return all(text in status for text in texts)
@@ -49,7 +45,7 @@ def wait_for_status(*texts):
 
 
 def acknowledged(node):
-    return (folder / f"{node}.out").read_text().split("\n")[:-1]
+    return (cluster.directory / f"{node}.out").read_text().split("\n")[:-1]
 
 
 def wait_for_writes(node):
@@ -58,72 +54,50 @@ def wait_for_writes(node):
 
 
 def stop(node):
-    processes[node].terminate()
-    if processes[node].wait(60):
-        fail(f"node {node} did not end well at SIGTERM")
-
-
-def start(node, release):
-    if node in processes:
-        stop(node)
-    with open(folder / f"{node}.out", "a") as out, open(folder / f"{node}.log", "a") as log:
-        processes[node] = subprocess.Popen([programs / "MigratingService", release, str(node), folder], stdout=out, stderr=log)
+    if cluster.stop(node):
+        fail(f"node {node} did not end well at SIGTERM. {cluster.end_of_log(node)}")
 
 
 def upgrade(release):
     for node in NODES:
-        start(node, release)
+        cluster.start(node, release)
         wait_for_writes(node)
 
 
 def query(node, sql):
-    with contextlib.closing(sqlite3.connect(f"file:{folder}/{node}.sqlite?mode=ro", uri=True)) as database:
+    with contextlib.closing(sqlite3.connect(f"file:{cluster.directory}/{node}.sqlite?mode=ro", uri=True)) as database:
         return [row[0] for row in database.execute(sql)]
 
 
-def verify():
-    result = raftctl("verify")
-    if result.returncode:
-        fail(f"raftctl verify: {result.stdout}{result.stderr}")
-    return result.stdout
+with Services("migration-check", NODES, pathlib.Path(sys.argv[1]).resolve()) as cluster:
+    wait_for_writes(1)
 
+    upgrade("typo")
+    wait_for_status(*(f"node {node}: the cluster cannot use version 2" for node in NODES), "no such table: autor")
+    upgrade("first")
+    wait_for_status("is healthy")
+    print("a migration with a typo was not run, and the former release has returned")
 
-with tempfile.TemporaryDirectory() as name:
-    folder = pathlib.Path(name)
-    try:
-        for node in NODES:
-            start(node, "first")
-        wait_for_writes(1)
+    cluster.start(3, "forgetful")
+    wait_for_status("the state machine of node 3 has halted", "has no column named stars")
+    wait_for_writes(1)
+    cluster.start(3, "second")
+    wait_for_writes(3)
+    if "different releases" not in cluster.must("verify"):
+        fail("raftctl verify does not say that the releases differ")
+    print("a release that used a column too early has halted, and its correction has caught up")
 
-        upgrade("typo")
-        wait_for_status(*(f"node {node}: the cluster cannot use version 2" for node in NODES), "no such table: autor")
-        upgrade("first")
-        wait_for_status("is healthy")
-        print("a migration with a typo was not run, and the former release has returned")
-
-        start(3, "forgetful")
-        wait_for_status("the state machine of node 3 has halted", "has no column named stars")
-        wait_for_writes(1)
-        start(3, "second")
-        wait_for_writes(3)
-        if "different releases" not in verify():
-            fail("raftctl verify does not say that the releases differ")
-        print("a release that used a column too early has halted, and its correction has caught up")
-
-        upgrade("second")
-        wait_for_status("state machine version 2", "1 row of book without a parent in author")
-        for node in NODES:
-            wait_for_writes(node)
-        written = {name for node in NODES for name in acknowledged(node)}
-        # Each member has applied these writes when it has its digest.
-        verify()
-        for node in NODES:
-            lost = written - set(query(node, "SELECT name FROM author JOIN book ON book.author = author.id"))
-            if lost or sorted(query(node, "SELECT DISTINCT stars FROM author")) != [0, 1]:
-                fail(f"node {node} lacks {len(lost)} acknowledged writes, or has not migrated under load")
-        for node in NODES:
-            stop(node)
-        print(f"a table was rebuilt during {len(written)} acknowledged writes: none is lost, and the states are equal")
-    finally:
-        for process in processes.values():
-            process.kill()
+    upgrade("second")
+    wait_for_status("state machine version 2", "1 row of book without a parent in author")
+    for node in NODES:
+        wait_for_writes(node)
+    written = {name for node in NODES for name in acknowledged(node)}
+    # Each member has applied these writes when it has its digest.
+    cluster.must("verify")
+    for node in NODES:
+        lost = written - set(query(node, "SELECT name FROM author JOIN book ON book.author = author.id"))
+        if lost or sorted(query(node, "SELECT DISTINCT stars FROM author")) != [0, 1]:
+            fail(f"node {node} lacks {len(lost)} acknowledged writes, or has not migrated under load")
+    for node in NODES:
+        stop(node)
+    print(f"a table was rebuilt during {len(written)} acknowledged writes: none is lost, and the states are equal")

@@ -12,7 +12,7 @@ NEW_SQLITE is a libsqlite3.so.0 of another version. By default micromamba gets o
 import itertools, os, re, shutil, signal, subprocess, sys, threading
 
 sys.dont_write_bytecode = True
-from cluster import BINARIES, ROOT, Cluster, check, wait
+from cluster import BINARIES, ROOT, SQLCluster, check, wait
 
 
 def new_sqlite():
@@ -36,7 +36,7 @@ def new_sqlite():
 def upgrade():
     library, version = new_sqlite()
     new = f"SQLite {version}"
-    with Cluster() as cluster:
+    with SQLCluster() as cluster:
         cluster.must("sql", "CREATE TABLE item (amount); INSERT INTO item VALUES (0.1), (0.2), (0.3);"
                      "CREATE TABLE total (id INTEGER PRIMARY KEY, amount)")
         old = cluster.status(1)["library"]
@@ -130,7 +130,7 @@ def follow_steps(cluster):
 def bugs():
     report = ("SELECT p, (SELECT p + sum(1) OVER ()) FROM day LEFT JOIN (SELECT +price AS p FROM sale) AS s ON true "
               "GROUP BY p ORDER BY p")
-    with Cluster() as cluster:
+    with SQLCluster() as cluster:
         cluster.must("sql", "CREATE TABLE sale (price INT, shop INT); CREATE INDEX by_price ON sale (price);"
                      "INSERT INTO sale VALUES (5, 1), (5, 2), (9, 1); CREATE TABLE day (d INT); INSERT INTO day VALUES (1), (2)")
         ran = cluster.raftctl("sql", report)
@@ -142,7 +142,7 @@ def bugs():
             cluster.start(*{1, 2, 3} - set(cluster.running()))
             cluster.raftctl("sql", f"DELETE FROM day WHERE 0; CREATE TABLE report AS {report}", timeout=10)
             follow_steps(cluster)
-    with Cluster() as cluster:
+    with SQLCluster() as cluster:
         cluster.must("sql", "CREATE TABLE t (id INTEGER PRIMARY KEY, body TEXT); CREATE INDEX i ON t (json_quote(body))")
         cluster.must("sql", "INSERT INTO t VALUES (1, json_object('a', 1))")
         if cluster.raftctl("sql", "DELETE FROM t WHERE id = 1", timeout=10).returncode == 0:

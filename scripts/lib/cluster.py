@@ -1,0 +1,177 @@
+"""Real processes for the checks in scripts/. A check derives from `Cluster`, and says how a node starts."""
+import contextlib, json, os, pathlib, shutil, signal, socket, subprocess, sys, tempfile, threading, time
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+
+def binaries(default=".build/static/release"):
+    """Returns the directory of the programs to check: BINARIES, or `default` in the repository."""
+    return pathlib.Path(os.environ.get("BINARIES") or ROOT / default).resolve()
+
+
+def background(work, *arguments):
+    thread = threading.Thread(target=work, args=arguments, daemon=True)
+    thread.start()
+    return thread
+
+
+def wait_until(what, condition, seconds=90, pause=0.2):
+    """Returns the first true value of `condition`, or ends the check."""
+    end = time.monotonic() + seconds
+    while not (value := condition()):
+        if time.monotonic() > end:
+            sys.exit(f"FAILED: waited {seconds} s until {what}")
+        time.sleep(pause)
+    return value
+
+
+def free_addresses(first):
+    """Yields unused addresses on loopback, with ports above PORT or `first`.
+
+    They are below the ports of outgoing connections, which could take the port of a killed node.
+    """
+    for port in range(int(os.environ.get("PORT", first)) + 10, 32768):
+        with contextlib.suppress(OSError):
+            socket.create_server(("127.0.0.1", port)).close()
+            yield f"127.0.0.1:{port}"
+
+
+def split(address):
+    host, port = address.split(":")
+    return host, int(port)
+
+
+def proxy(address, target, readers):
+    """Passes the connections to `address` on to `target`.
+
+    `readers(port)` gets the caller's port, and returns two functions that read from a socket: one for the caller's bytes,
+    one for the target's. They can hold bytes back, as a bad network does.
+    """
+    def forward(read, source, sink):
+        with contextlib.suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := read(source):
+                sink.sendall(data)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def accept(listener):
+        while True:
+            incoming, (_, port) = listener.accept()
+            try:
+                outgoing = socket.create_connection(split(target))
+            except OSError:
+                incoming.close()
+                continue
+            read_caller, read_target = readers(port)
+            background(forward, read_caller, incoming, outgoing)
+            background(forward, read_target, outgoing, incoming)
+
+    background(accept, socket.create_server(split(address)))
+
+
+class Cluster:
+    """Processes that run inside a `with` statement, with their files in a new directory.
+
+    The directory stays if the check fails. It also fails if a process has ended by itself, unless `may_crash` is set.
+    """
+    may_crash = False
+
+    def __init__(self, name, nodes=(1, 2, 3), programs=None):
+        """`programs` is the directory of raftd and raftctl."""
+        self.nodes = list(nodes)
+        self.programs = programs
+        self.directory = pathlib.Path(tempfile.mkdtemp(prefix=f"{name}."))
+        self.processes = {}
+
+    def start(self, node):
+        """Starts a node, with `launch` or `launch_raftd`."""
+        raise NotImplementedError
+
+    def form(self):
+        """Starts the first nodes."""
+        for node in self.nodes:
+            self.start(node)
+
+    def __enter__(self):
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+        try:
+            self.form()
+        except BaseException as error:
+            self.__exit__(error)
+            raise
+        return self
+
+    def __exit__(self, error, *_):
+        ended = [] if self.may_crash else sorted(set(self.processes) - set(self.running()))
+        for node in list(self.processes):
+            self.kill(node)
+        for node in ended:
+            print(f"FAILED: a node has ended by itself. {self.end_of_log(node)}", file=sys.stderr)
+        if not error and not ended:
+            return shutil.rmtree(self.directory)
+        print(f"the logs of the nodes are in {self.directory}", file=sys.stderr)
+        if not error:
+            sys.exit(1)
+
+    # MARK: Processes
+
+    def launch(self, node, command, variables={}, **streams):
+        """Starts a process. It writes to the node's log, unless `streams` names another `stdout` or `stderr`."""
+        # A backtrace can take a minute, in which a crash looks like a node that hangs.
+        variables = {"SWIFT_BACKTRACE": "enable=no", **os.environ, **variables}
+        with open(self.directory / f"{node}.log", "a") as log:
+            self.processes[node] = subprocess.Popen(command, env=variables, **{"stdout": log, "stderr": log, **streams})
+        if node not in self.nodes:
+            self.nodes.append(node)
+
+    def stop(self, node, how=signal.SIGTERM):
+        """Ends a process, and returns its exit status."""
+        self.processes[node].send_signal(how)
+        status = self.processes[node].wait(90)
+        del self.processes[node]
+        return status
+
+    def kill(self, node):
+        self.stop(node, signal.SIGKILL)
+
+    def running(self):
+        return [node for node, process in self.processes.items() if process.poll() is None]
+
+    def end_of_log(self, node):
+        log = self.directory / f"{node}.log"
+        return "\n  ".join([f"{log} ends with:", *log.read_text(errors="replace").splitlines()[-15:]])
+
+    # MARK: raftd and raftctl
+
+    def client_socket(self, node):
+        return f"{self.directory}/{node}.sock"
+
+    def write_settings(self, node, settings, text=""):
+        """Writes the settings of a raftd, from a dictionary and further YAML, and returns the file."""
+        settings = {
+            "cluster": "check",
+            "node": {"id": node, "data": f"{self.directory}/{node}"},
+            "clients": {"listen": [f"unix:{self.client_socket(node)}"]},
+            "tracing": {"sink": "stderr"},
+            **settings,
+        }
+        file = self.directory / f"{node}.yaml"
+        lines = [f"{key}: {json.dumps(value, ensure_ascii=False)}" for key, value in settings.items()]
+        file.write_text("\n".join([*lines, text]))
+        return file
+
+    def launch_raftd(self, node, settings_file, variables={}):
+        self.launch(node, [self.programs / "raftd", "run", "--config", settings_file], variables)
+
+    def raftctl(self, *arguments, on=None, timeout=30):
+        endpoints = [f"--endpoint=unix:{self.client_socket(node)}" for node in ([on] if on else self.nodes)]
+        return subprocess.run([self.programs / "raftctl", *endpoints, f"--timeout={timeout}s", *arguments],
+                              capture_output=True, text=True)
+
+    def must(self, *arguments):
+        """Returns the output of raftctl, or ends the check if it fails."""
+        ran = self.raftctl(*arguments)
+        if ran.returncode:
+            sys.exit(f"FAILED: raftctl {' '.join(arguments)}: {ran.stdout}{ran.stderr}")
+        return ran.stdout
