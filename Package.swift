@@ -113,8 +113,18 @@ let sources: [Target] = [
     pluginPart("RaftGRDB", ["RaftCore", "RaftCoding", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
 
-/// The modules that only other modules of this package import.
-let hidden = ["RaftPlatform", "RaftNetwork", "CRaftChecksum", "CRaftProcess", "CRaftCrashRecorder"]
+/// The modules that are no product of their own. Users import the first two, which come with other products.
+let withoutProduct = [
+    "RaftCoding", "RaftMemory", "RaftPlatform", "RaftNetwork", "CRaftChecksum", "CRaftProcess", "CRaftCrashRecorder",
+]
+
+/// The modules that a product has besides the one of its name.
+let companions = [
+    "RaftCore": ["RaftMembership", "RaftCoding", "RaftTracing"],
+    // A storage of one's own can keep its entries in a `MemoryStorage`.
+    "RaftFiles": ["RaftMemory"],
+    "RaftTesting": ["RaftMemory"],
+]
 
 // MARK: What only developers build
 
@@ -212,9 +222,10 @@ let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(Str
 
 let package = Package(
     name: "swift-raft",
-    products: sources.filter { $0.type != .system && !hidden.contains($0.name) }.map {
+    products: sources.filter { $0.type != .system && !withoutProduct.contains($0.name) }.map {
         $0.type == .executable
-            ? .executable(name: $0.name, targets: [$0.name]) : .library(name: $0.name, targets: [$0.name])
+            ? .executable(name: $0.name, targets: [$0.name])
+            : .library(name: $0.name, targets: [$0.name] + companions[$0.name, default: []])
     },
     traits: [
         .trait(name: "Journald", description: "Writes trace records to journald; needs libsystemd."),

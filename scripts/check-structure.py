@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks that each module imports only its dependencies in Package.swift. The compiler does not check this reliably.
-Also checks the borders inside RaftCore.
+Also checks the borders inside RaftCore and raftctl, and the number of products.
 
 Prints each forbidden import or name as FILE:LINE, and exits with 1 if there is one.
 """
@@ -16,6 +16,8 @@ SYSTEM = {"Swift", "Synchronization", "Glibc", "_Concurrency", "Builtin", "Dispa
 # The modules that may import Foundation. Others do not, because it is large.
 FOUNDATION = {"RaftService", "RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check", "RaftProcesses", "RaftKeyValue",
               "RaftEtcd", "RaftGRDB"}
+# Each product is a choice that a user has to understand. Add a new module to one of them.
+MOST_PRODUCTS = 19
 
 IMPORT = r"^[ \t]*(?:(?:@\w+(?:\([^)]*\))?|public|package|internal|private) )*import (?:[a-z]+ )?(\w+)"
 failures = []
@@ -59,10 +61,19 @@ def check_core():
                lambda m, _: m[0] in types and f"the engine must not name {m[0]}, a type of {folder}")
 
 
+def check_raftctl(plugins):
+    """Checks that the commands for any cluster know no plugin."""
+    refuse("Sources/raftctl", IMPORT, lambda m, file: m[1] in plugins and file.parts[2] not in {"KeyValue", "SQL"}
+           and f"in raftctl only the folders KeyValue and SQL may import the plugin {m[1]}")
+
+
 os.chdir(Path(__file__).parent.parent)
-manifest = subprocess.run(["swift", "package", "dump-package"], stdout=subprocess.PIPE, check=True).stdout
-for target in json.loads(manifest)["targets"]:
+manifest = json.loads(subprocess.run(["swift", "package", "dump-package"], stdout=subprocess.PIPE, check=True).stdout)
+for target in manifest["targets"]:
     if target["type"] != "test":
         check_imports(target)
 check_core()
+check_raftctl({target["name"] for target in manifest["targets"] if (target.get("path") or "").startswith("Plugins/")})
+if (count := len(manifest["products"])) > MOST_PRODUCTS:
+    failures.append(f"Package.swift: there are {count} products, but at most {MOST_PRODUCTS} are allowed: see `companions`")
 sys.exit("\n".join(failures) or None)

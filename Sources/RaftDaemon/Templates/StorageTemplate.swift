@@ -3,7 +3,7 @@ extension PackageTemplate {
     var storage: Parts {
         Parts(
             summary: "A storage for the log of a node",
-            products: ["RaftCore", "RaftFiles", "RaftMemory"], testProducts: ["RaftTesting", "RaftCrashRecorder"],
+            products: ["RaftCore", "RaftFiles"], testProducts: ["RaftTesting", "RaftCrashRecorder"],
             source: """
                 import RaftCore
                 import RaftFiles

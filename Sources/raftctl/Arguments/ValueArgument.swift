@@ -1,11 +1,10 @@
 import Glibc
-import RaftKeyValue
 
 /// Reads a value from the command line: the text itself, or standard input if the text is `-`.
 enum ValueArgument {
-    static func bytes(_ text: String) throws(Failure) -> [UInt8] {
+    static func bytes(_ text: String, atMost limit: Int) throws(Failure) -> [UInt8] {
         guard text == "-" else { return Array(text.utf8) }
-        return try standardInput("the value", atMost: KeyValueLimits.valueBytes)
+        return try standardInput("the value", atMost: limit)
     }
 
     /// Reads standard input to its end.

@@ -18,7 +18,7 @@ struct ProposeCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try global.client(isOperator: false)
-        let json = try ValueArgument.bytes(command)
+        let json = try ValueArgument.bytes(command, atMost: RaftOptions().maximumCommandBytes)
         let command = try await asking { () async throws(RaftError) in
             try await client.translate(json, .command)
         }
@@ -49,7 +49,7 @@ struct QueryCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try global.client(isOperator: false)
-        let json = try ValueArgument.bytes(query)
+        let json = try ValueArgument.bytes(query, atMost: RaftOptions().maximumCommandBytes)
         let answer = try await asking { () async throws(RaftError) in
             let query = try await client.translate(json, .query)
             return try await client.translate(

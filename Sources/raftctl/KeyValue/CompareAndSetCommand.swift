@@ -24,7 +24,8 @@ struct CompareAndSetCommand: AsyncParsableCommand {
 
     func run() async throws {
         let command = KeyValueCommand.compareAndSet(
-            key: Array(key.utf8), expected: try ValueArgument.bytes(old), new: try ValueArgument.bytes(new))
+            key: Array(key.utf8), expected: try ValueArgument.bytes(old, atMost: KeyValueLimits.valueBytes),
+            new: try ValueArgument.bytes(new, atMost: KeyValueLimits.valueBytes))
         try await global.withKeyValue { calls in
             // Sent in a session, because a later read could not show whether this command set the value.
             let change = try await calls.apply(command, isRepeated: true)

@@ -51,7 +51,7 @@ struct DeleteCommand: AsyncParsableCommand {
     ) {
         guard inParts else { return try await calls.apply(.delete(DeleteRequest(span))) }
         do { return (.delete(try await calls.store.deleteInParts(span)), nil) } catch let error as RaftError {
-            throw Failure(error, isChange: true)
+            throw Failure(ofStore: error, isChange: true)
         }
     }
 }

@@ -29,8 +29,13 @@ struct KeyValueCalls {
     ) async throws(Failure) -> (output: KeyValueOutput, index: LogIndex?) {
         let bytes: [UInt8]
         do { bytes = try command.encoded() } catch { throw Failure(.refused, "\(error)") }
-        let (output, index) = try await asking(isChange: true) { () async throws(RaftError) in
-            isRepeated ? try await session.proposeForIndex(bytes) : try await client.proposeForIndex(bytes)
+        let output: [UInt8]
+        let index: LogIndex?
+        do {
+            (output, index) =
+                isRepeated ? try await session.proposeForIndex(bytes) : try await client.proposeForIndex(bytes)
+        } catch {
+            throw Failure(ofStore: error, isChange: true)
         }
         do {
             return (try output.withUnsafeBytes { try KeyValueOutput(decoding: $0) }, index)
@@ -59,9 +64,21 @@ extension Failure {
     /// Returns the failure for an error of a read, a watch or a lock; nil if the error is of no known type.
     static func of(_ error: any Error) -> Failure? {
         switch error {
-        case let error as RaftError: Failure(error, isChange: false)
+        case let error as RaftError: Failure(ofStore: error, isChange: false)
         case let error as KeyValueError: Failure(error)
         default: error as? Failure
+        }
+    }
+
+    /// Creates the failure of a call to the key-value store, with the exit code of its refusal if there is one.
+    init(ofStore error: RaftError, isChange: Bool) {
+        if let refusal = error.refusal(as: KeyValueError.self) {
+            self.init(refusal)
+        } else {
+            self.init(error, isChange: isChange)
+            if error.code == .wrongMachine {
+                message += " (the key-value store): use raftctl propose and raftctl query"
+            }
         }
     }
 

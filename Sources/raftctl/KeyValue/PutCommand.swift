@@ -32,7 +32,7 @@ struct PutCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let value = try ValueArgument.bytes(value)
+        let value = try ValueArgument.bytes(value, atMost: KeyValueLimits.valueBytes)
         try await global.withKeyValue { calls in
             let own = try await ownLease(calls)
             let lease = own ?? lease?.id

@@ -95,8 +95,9 @@ struct StoreCommand: AsyncParsableCommand {
                 do throws(Failure) {
                     _ = try await calls.apply(.compact(wanted))
                 } catch {
-                    guard revision == nil, error.refusal?.code == .compacted else { throw error }
-                    return error.refusal?.revision ?? wanted
+                    guard revision == nil, let refusal = error.refusal as? KeyValueError, refusal.code == .compacted
+                    else { throw error }
+                    return refusal.revision ?? wanted
                 }
                 return wanted
             }

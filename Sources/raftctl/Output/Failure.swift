@@ -1,6 +1,5 @@
 import RaftClient
 import RaftCore
-import RaftKeyValue
 
 /// The exit codes of `raftctl`.
 enum ExitStatus: Int32 {
@@ -23,11 +22,11 @@ enum ExitStatus: Int32 {
 /// The failure of a command: an exit code, and one line that says what happened and what to do.
 struct Failure: Error {
     let status: ExitStatus
-    let message: String
+    var message: String
     /// The client's error code, or nil if the error did not come from a client.
     let code: RaftError.Code?
-    /// The reason of the key-value store, if it has refused the request.
-    var refusal: KeyValueError?
+    /// The state machine's own error, if it has refused the request and the command knows its type.
+    var refusal: (any Error)?
 
     init(_ status: ExitStatus, _ message: String, code: RaftError.Code? = nil) {
         self.status = status
@@ -37,10 +36,6 @@ struct Failure: Error {
 
     /// - Parameter isChange: Whether the request would have changed something, so that an unknown outcome matters.
     init(_ error: RaftError, isChange: Bool) {
-        if let refusal = error.refusal(as: KeyValueError.self) {
-            self.init(refusal)
-            return
-        }
         let status: ExitStatus
         switch error.code {
         case _ where isChange && error.outcome == .unknown: status = .unknown
@@ -59,7 +54,6 @@ struct Failure: Error {
                 message += addresses.isEmpty ? "" : " (at \(addresses.joined(separator: " or ")))"
             }
         case .unreachable: message += ": check the endpoints and that the nodes run"
-        case .wrongMachine: message += " (the key-value store): use raftctl propose and raftctl query"
         default: break
         }
         // Without this warning, a user could take the error for a refusal and apply the change twice (rule W1).
