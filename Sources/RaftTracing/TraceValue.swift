@@ -1,4 +1,9 @@
 /// The value of a ``TraceField``. JSON output keeps its type.
+///
+/// Later releases may add cases, so a `switch` needs a `default`.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive
+#endif
 public enum TraceValue: Hashable, Sendable {
     case int(Int64)
     case uint(UInt64)

@@ -1,4 +1,9 @@
 /// The answer to a ``KeyValueQuery``.
+///
+/// Later releases may add cases, so a `switch` needs a `default`.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive
+#endif
 public enum KeyValueAnswer: Hashable, Sendable {
     case range(RangeResult)
     case transaction(TransactionResult)

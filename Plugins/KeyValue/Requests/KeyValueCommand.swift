@@ -1,4 +1,9 @@
 /// A change of the key-value store. A refusal has a ``KeyValueError`` as its value, and changes nothing.
+///
+/// Later releases may add cases, so a `switch` needs a `default`.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive
+#endif
 public enum KeyValueCommand: Hashable, Sendable {
     /// Sets a key. The output is ``KeyValueOutput/put(_:)``.
     case put(PutRequest)

@@ -1,4 +1,9 @@
 /// The output of a ``KeyValueCommand``.
+///
+/// Later releases may add cases, so a `switch` needs a `default`.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive
+#endif
 public enum KeyValueOutput: Hashable, Sendable {
     case put(PutResult)
     case delete(DeleteResult)

@@ -1,4 +1,9 @@
 /// A question to the key-value store. Its answer is the ``KeyValueAnswer`` of the same name.
+///
+/// Later releases may add cases, so a `switch` needs a `default`.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive
+#endif
 public enum KeyValueQuery: Hashable, Sendable {
     /// Reads one page of a range.
     case range(RangeRequest)

@@ -1,12 +1,5 @@
 public import RaftMembership
 
-/// The role of a node in its cluster.
-public enum RaftRole: String, Hashable, Sendable {
-    case leader, follower, candidate, learner, witness, removed
-    /// The node stopped itself: see ``RaftStatus/failure``.
-    case fenced
-}
-
 /// The state of a node at one moment (rule W5).
 public struct RaftStatus: Hashable, Sendable {
     /// The node in its present incarnation.

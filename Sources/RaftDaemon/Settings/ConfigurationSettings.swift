@@ -42,19 +42,19 @@ package struct ConfigurationSettings: Sendable {
     /// - Throws: `ConfigurationError` if the key has no value, or a value of another type. The functions below throw
     ///   the same.
     package func text(_ name: String) throws(ConfigurationError) -> String {
-        try read(name) { if case .text(let text) = $0 { text } else { nil } }
+        try read(name) { if case .text(let text) = $0.content { text } else { nil } }
     }
 
     package func integer(_ name: String) throws(ConfigurationError) -> Int {
-        try read(name) { if case .integer(let number) = $0 { number } else { nil } }
+        try read(name) { if case .integer(let number) = $0.content { number } else { nil } }
     }
 
     package func boolean(_ name: String) throws(ConfigurationError) -> Bool {
-        try read(name) { if case .boolean(let flag) = $0 { flag } else { nil } }
+        try read(name) { if case .boolean(let flag) = $0.content { flag } else { nil } }
     }
 
     package func list(_ name: String) throws(ConfigurationError) -> [String] {
-        try read(name) { if case .list(let elements) = $0 { elements } else { nil } }
+        try read(name) { if case .list(let elements) = $0.content { elements } else { nil } }
     }
 
     /// Returns whether the user has written this section, with or without keys.
@@ -85,7 +85,7 @@ package struct ConfigurationSettings: Sendable {
     }
 
     private func parse<Value>(_ name: String, _ convert: (String) -> Value?) throws(ConfigurationError) -> Value {
-        try read(name) { if case .text(let text) = $0 { convert(text) } else { nil } }
+        try read(name) { if case .text(let text) = $0.content { convert(text) } else { nil } }
     }
 
     private func read<Value>(

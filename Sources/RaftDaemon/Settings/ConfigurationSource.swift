@@ -86,7 +86,7 @@ struct ConfigurationSource: Sendable {
                 }
                 return text[..<path.startIndex] + whole
             }
-            switch entry.value {
+            switch entry.value.content {
             case .text(let text): entries[key.name]?.value = .text(try resolve(text, entry.origin))
             case .list(let elements):
                 var resolved: [String] = []

@@ -1,13 +1,26 @@
 /// The value of a setting. A default is written as a literal: `"5s"`, `4`, `false` or `[]`.
-public enum SettingValue: Hashable, Sendable {
-    case text(String)
-    case integer(Int)
-    case boolean(Bool)
-    case list([String])
+public struct SettingValue: Hashable, Sendable {
+    enum Content: Hashable {
+        case text(String)
+        case integer(Int)
+        case boolean(Bool)
+        case list([String])
+    }
+
+    let content: Content
+
+    /// Returns a text, which may also be a duration, a size or an address.
+    public static func text(_ text: String) -> SettingValue { SettingValue(content: .text(text)) }
+    /// Returns a whole number.
+    public static func integer(_ number: Int) -> SettingValue { SettingValue(content: .integer(number)) }
+    /// Returns `true` or `false`.
+    public static func boolean(_ flag: Bool) -> SettingValue { SettingValue(content: .boolean(flag)) }
+    /// Returns a list of texts.
+    public static func list(_ elements: [String]) -> SettingValue { SettingValue(content: .list(elements)) }
 
     /// The elements of a list; none for any other value.
     var elements: [String] {
-        if case .list(let elements) = self { elements } else { [] }
+        if case .list(let elements) = content { elements } else { [] }
     }
 }
 
@@ -23,7 +36,7 @@ extension SettingValue: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral,
 extension SettingValue: CustomStringConvertible {
     /// The value in YAML, so that the output of `raftd check` can be used as a configuration file.
     public var description: String {
-        switch self {
+        switch content {
         case .text(let text): Self.plain(text) ?? Self.quoted(text)
         case .integer(let number): String(number)
         case .boolean(let flag): flag ? "true" : "false"

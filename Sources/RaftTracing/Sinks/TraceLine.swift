@@ -14,7 +14,7 @@ struct TraceLine {
     init(_ event: TraceEvent, _ format: TraceFormat, hasLocation: Bool = true) {
         self.hasLocation = hasLocation
         bytes.reserveCapacity(512)
-        switch format {
+        switch format.kind {
         case .text:
             appendText(event)
             truncate()

@@ -1,7 +1,8 @@
 import FoundationEssentials
-import RaftDaemon
 import TestHelpers
 import Testing
+
+@testable import RaftDaemon
 
 @Suite("The table of keys is complete")
 struct ConfigurationTableTests {
@@ -29,7 +30,10 @@ struct ConfigurationTableTests {
         for key in table.keys {
             // Other nodes could not reach a node without members.
             guard let standard = key.standard, key.name != "members" else { continue }
-            let text = if case .list(let elements) = standard { elements.joined(separator: ",") } else { "\(standard)" }
+            let text =
+                if case .list(let elements) = standard.content { elements.joined(separator: ",") } else {
+                    "\(standard)"
+                }
             // Set the default value explicitly. The other settings are valid.
             _ = try load(
                 "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']", settings: ["\(key.name)=\(text)"])
