@@ -138,7 +138,7 @@ let development: [Target] = [
         "raft-check",
         core + [
             "RaftProof", "RaftSimulation", "RaftTesting", "RaftClient", "RaftKeyValue", "RaftTransportUnix",
-            "RaftNetwork", "RaftProcesses", "CRaftChecksum", arguments, nioCore,
+            "RaftNetwork", "RaftPlatform", "RaftProcesses", "CRaftChecksum", arguments, nioCore,
         ], in: "Tools/raft-check"),
     program(
         "raft-bench",
