@@ -1,4 +1,4 @@
-import Glibc
+internal import Glibc
 
 /// An error that a `Descriptor` can throw.
 package protocol FileError: Error {
@@ -37,7 +37,7 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
 
     /// Makes a system call, and repeats it if a signal interrupts it.
     private static func call<Result: SignedInteger>(
-        _ action: String, _ path: String, _ body: () -> Result
+        _ action: String, _ path: String, body: () -> Result
     ) throws(Failure) -> Result {
         while true {
             let result = body()

@@ -1,4 +1,4 @@
-import Glibc
+internal import Glibc
 
 /// The error of a system call.
 package struct SystemError: FileError, CustomStringConvertible {
