@@ -28,8 +28,8 @@ struct InspectionReportTests {
             #expect(report.isIntact)
             #expect(
                 report.text.contains(
-                    "  snapshot    through 12@3, 0 bytes, configuration of entry 4@1, checksum 00000000 matches\n"))
-            #expect(report.text.contains("  membership  of entry 4@1\n"))
+                    "snapshot      through 12@3, 0 bytes, configuration of entry 4@1, checksum 00000000 matches\n"))
+            #expect(report.text.contains("membership    of entry 4@1\n"))
             #expect(report.log?.membership.map(\.role) == ["voter"])
             #expect(try report.json().contains("\"isIntact\" : true"))
 
@@ -38,7 +38,7 @@ struct InspectionReportTests {
             }
             let damaged = try InspectionReport.lmdb(data)
             #expect(!damaged.isIntact)
-            #expect(damaged.text.contains("  snapshot    through 12@3, 0 bytes, configuration of entry 4@1, damaged\n"))
+            #expect(damaged.text.contains("snapshot      through 12@3, 0 bytes, configuration of entry 4@1, damaged\n"))
             #expect(try damaged.json().contains("\"isIntact\" : false"))
         }
     }
