@@ -15,7 +15,7 @@ from pathlib import Path
 SYSTEM = {"Swift", "Synchronization", "Glibc", "_Concurrency", "Builtin", "Dispatch"}
 # The modules that may import Foundation. Others do not, because it is large.
 FOUNDATION = {"RaftService", "RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check", "RaftProcesses", "RaftKeyValue",
-              "RaftEtcd", "RaftGRDB"}
+              "RaftEtcd", "RaftGRDB", "RaftClient"}
 # Each product is a choice that a user has to understand. Add a new module to one of them.
 MOST_PRODUCTS = 19
 

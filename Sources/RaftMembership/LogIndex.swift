@@ -27,11 +27,16 @@ extension LogIndex: CustomStringConvertible, ExpressibleByIntegerLiteral {
     @inlinable public init(integerLiteral value: UInt64) { self.init(value) }
 }
 
+extension LogIndex: Codable {
+    /// Decodes an index. Throws if it is 2^62 or more, so that arithmetic with it cannot overflow (rule V15).
+    public init(from decoder: any Decoder) throws { self.init(try decoder.decodeBounded()) }
+}
+
 /// The identity of a log entry: its index and term.
 ///
 /// If two logs have an entry with the same index and term, the entries are equal (§5.3, Log Matching). Values are
 /// ordered by term, then by index, because that is how a voter decides which log is more up to date (§5.4.1, rule V4).
-public struct LogID: Hashable, Comparable, Sendable {
+public struct LogID: Hashable, Comparable, Codable, Sendable {
     public var term: Term
     public var index: LogIndex
 

@@ -1,5 +1,5 @@
 /// The number that an operator gives to a node. Never 0.
-public struct NodeID: RawRepresentable, Hashable, Comparable, Sendable {
+public struct NodeID: RawRepresentable, Hashable, Comparable, Codable, Sendable {
     public var rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -19,7 +19,7 @@ extension NodeID: CustomStringConvertible, ExpressibleByIntegerLiteral {
 ///
 /// The high 32 bits are a counter for each node id. The low 32 bits are random and distinguish two incarnations that
 /// got the same count (rule M11).
-public struct Incarnation: RawRepresentable, Hashable, Comparable, Sendable {
+public struct Incarnation: RawRepresentable, Hashable, Comparable, Codable, Sendable {
     public var rawValue: UInt64
 
     @inlinable public init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -54,7 +54,7 @@ extension Incarnation: CustomStringConvertible, ExpressibleByIntegerLiteral {
 ///
 /// Votes, the leader and replication progress belong to a member and not to a node id, because a node that lost its
 /// disk has also lost its promises and its log. It is another member.
-public struct Member: Hashable, Comparable, Sendable {
+public struct Member: Hashable, Comparable, Codable, Sendable {
     public var id: NodeID
     public var incarnation: Incarnation
 
@@ -74,7 +74,7 @@ extension Member: CustomStringConvertible {
 }
 
 /// The identity of a cluster: 128 random bits, chosen when the cluster is formed (rule M9). Never zero.
-public struct ClusterID: Hashable, Comparable, Sendable {
+public struct ClusterID: Hashable, Comparable, Codable, Sendable {
     public var high: UInt64
     public var low: UInt64
 

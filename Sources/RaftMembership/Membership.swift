@@ -4,7 +4,7 @@
 /// takes effect again if the entry is truncated (rule M2). Members are sorted by id.
 public struct Membership: Hashable, Sendable {
     /// A member with its addresses and its role.
-    public struct Record: Hashable, Sendable {
+    public struct Record: Hashable, Codable, Sendable {
         public var member: Member
         /// The addresses at which peers reach the member, best first. For example `unix:/path`, `unix:@name`,
         /// `tcp:host:port` or `memory:name`.
@@ -143,6 +143,34 @@ public struct Membership: Hashable, Sendable {
     package var quorum: Quorum {
         func slots(_ ids: [NodeID]) -> [Int] { ids.compactMap { slot(of: $0) } }
         return Quorum(incoming: slots(voters), outgoing: outgoingVoters.map(slots))
+    }
+}
+
+extension Membership: Codable {
+    /// Decodes a configuration. Throws if it is neither empty nor valid.
+    public init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        let members = try fields.decode([Record].self, forKey: .members)
+        let voters = try fields.decode([NodeID].self, forKey: .voters)
+        let outgoing = try fields.decodeIfPresent([NodeID].self, forKey: .outgoingVoters)
+        let highest = try fields.decode([Member].self, forKey: .highestIncarnations)
+        let versions = try fields.decode(Versions.self, forKey: .versions)
+        let longest = max(members.count, voters.count, outgoing?.count ?? 0, highest.count)
+        guard longest <= Self.maximumMembers else { throw decoder.corrupted("\(longest) members are too many") }
+        guard UInt32(exactly: versions.machine) != nil, UInt32(exactly: versions.features) != nil else {
+            throw decoder.corrupted("a version is out of range")
+        }
+        guard longest > 0 else {
+            self.init()
+            return
+        }
+        do {
+            try self.init(
+                members: members, voters: voters, outgoingVoters: outgoing, highestIncarnations: highest,
+                versions: versions)
+        } catch {
+            throw decoder.corrupted("\(error)")
+        }
     }
 }
 

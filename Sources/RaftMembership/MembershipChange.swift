@@ -3,13 +3,14 @@
 /// Several changes in one call take effect together, by joint consensus (§6). They are applied in order, each to the
 /// result of the one before.
 public struct MembershipChange: Hashable, Sendable {
-    package enum Operation: Hashable, Sendable {
-        case add(NodeID, addresses: [String], as: MemberKind)
-        case promote(NodeID)
-        case demote(NodeID)
-        case remove(NodeID)
-        case setVoters([NodeID])
-        case setAddresses(NodeID, [String])
+    /// The labels are the keys of the client protocol.
+    package enum Operation: Hashable, Codable, Sendable {
+        case add(node: NodeID, addresses: [String], kind: MemberKind)
+        case promote(node: NodeID)
+        case demote(node: NodeID)
+        case remove(node: NodeID)
+        case setVoters(nodes: [NodeID])
+        case setAddresses(node: NodeID, addresses: [String])
         case raiseVersion
     }
 
@@ -19,25 +20,27 @@ public struct MembershipChange: Hashable, Sendable {
 
     /// Adds a node that is not a member yet. A new voter or witness is a learner until it has caught up (D§4.2.1).
     public static func add(_ id: NodeID, addresses: [String], as kind: MemberKind = .voter) -> MembershipChange {
-        MembershipChange(operation: .add(id, addresses: addresses, as: kind))
+        MembershipChange(operation: .add(node: id, addresses: addresses, kind: kind))
     }
 
     /// Makes a learner a voter, as soon as it has caught up.
-    public static func promote(_ id: NodeID) -> MembershipChange { MembershipChange(operation: .promote(id)) }
+    public static func promote(_ id: NodeID) -> MembershipChange { MembershipChange(operation: .promote(node: id)) }
 
     /// Removes a member from the voters. A voter becomes a learner.
-    public static func demote(_ id: NodeID) -> MembershipChange { MembershipChange(operation: .demote(id)) }
+    public static func demote(_ id: NodeID) -> MembershipChange { MembershipChange(operation: .demote(node: id)) }
 
     /// Removes a member. The cluster remembers its highest incarnation, so that old data of this node cannot return
     /// (rule M7).
-    public static func remove(_ id: NodeID) -> MembershipChange { MembershipChange(operation: .remove(id)) }
+    public static func remove(_ id: NodeID) -> MembershipChange { MembershipChange(operation: .remove(node: id)) }
 
     /// Makes exactly these members the voters. Current voters that are not in the list are removed; learners stay.
-    public static func setVoters(_ ids: [NodeID]) -> MembershipChange { MembershipChange(operation: .setVoters(ids)) }
+    public static func setVoters(_ ids: [NodeID]) -> MembershipChange {
+        MembershipChange(operation: .setVoters(nodes: ids))
+    }
 
     /// Replaces the addresses at which peers reach a member (rule M8).
     public static func setAddresses(_ id: NodeID, _ addresses: [String]) -> MembershipChange {
-        MembershipChange(operation: .setAddresses(id, addresses))
+        MembershipChange(operation: .setAddresses(node: id, addresses: addresses))
     }
 
     /// Puts the highest versions that all members know in use (rule C10). Needed only with `RaftOptions.holdsVersion`.
@@ -47,7 +50,7 @@ public struct MembershipChange: Hashable, Sendable {
 }
 
 /// The role of a member in a configuration.
-public enum MemberKind: String, Hashable, Sendable, CaseIterable {
+public enum MemberKind: String, Hashable, Codable, Sendable, CaseIterable {
     /// A member that stores the log, votes and can become leader.
     case voter
     /// A member that stores the log but does not vote (D§4.2.1).

@@ -1,5 +1,5 @@
 /// The versions that a release of a program knows, or that a cluster uses.
-package struct Versions: Hashable, Sendable {
+package struct Versions: Hashable, Codable, Sendable {
     /// The version of the state machine: of its commands, their effects and its stored state (rule C10).
     package var machine: Int
     /// The level of the features of the log: its kinds of entries, and their extensions (rule L13).

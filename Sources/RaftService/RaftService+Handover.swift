@@ -2,8 +2,8 @@ import Synchronization
 
 extension RaftService {
     /// Hands leadership over to another voter before a leader stops, so that clients do not wait for an election
-    /// (D§3.10). Returns after `handoverTimeout` at the latest, also if the driver hangs. Uses callbacks, because the
-    /// task may be cancelled already.
+    /// (D§3.10). Returns after `handoverTimeout` at the latest, also if the driver hangs. It uses tasks of its own,
+    /// because the caller's may be cancelled already.
     package func handOver() async {
         raft.announceShutdown()
         let limit = handoverTimeout.withLock { $0 }
@@ -19,24 +19,28 @@ extension RaftService {
                 try await Task.sleep(for: min(limit, .seconds(86_400)))
                 end("no other node took over within \(limit)")
             }
-            raft.status { [self] status in
-                // The only voter cannot hand over.
-                guard status.role == .leader, status.membership.voters.count > 1 else { return end(nil) }
-                transfer(attempts: 2) { end($0) }
-            }
+            Task { end(await transfer()) }
         }
         timer?.cancel()
     }
 
-    /// Hands leadership over to the best voter.
-    /// - Parameter completion: Receives the error if this node is the leader and no other node takes over; otherwise
-    ///   nil.
-    private func transfer(attempts: Int, completion: @escaping @Sendable (String?) -> Void) {
-        raft.transferLeadership { [self] result in
-            guard case .failure(let error) = result, error.code == .transferFailed else { return completion(nil) }
-            guard attempts > 1 else { return completion(error.message) }
-            transfer(attempts: attempts - 1, completion: completion)
+    /// Hands leadership over to the best voter, in two attempts.
+    /// - Returns: The error if this node is the leader and no other node takes over; otherwise nil.
+    private func transfer() async -> String? {
+        let status = await raft.status()
+        // The only voter cannot hand over.
+        guard status.role == .leader, status.membership.voters.count > 1 else { return nil }
+        var failure: String?
+        for _ in 1...2 {
+            do {
+                try await raft.transferLeadership()
+                return nil
+            } catch {
+                guard error.code == .transferFailed else { return nil }
+                failure = error.message
+            }
         }
+        return failure
     }
 }
 

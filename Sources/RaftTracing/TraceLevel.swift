@@ -1,5 +1,5 @@
 /// The importance of an event, from `trace` (the lowest) to `critical`.
-public enum TraceLevel: UInt8, Comparable, CaseIterable, Sendable {
+public enum TraceLevel: UInt8, Comparable, CaseIterable, Codable, Sendable {
     /// Each step of the protocol, for example each message.
     case trace
     /// Details for developers.

@@ -49,7 +49,7 @@ extension RealProcesses {
                 #expect(refused?.outcome == .rejected)
                 return refused?.code == .halted ? true : nil
             }
-            #expect(try await client.metrics().contains("\nraft_halted_before_index \(halts[0].index)\n"))
+            #expect(try await client.metricsText().contains("\nraft_halted_before_index \(halts[0].index)\n"))
 
             cluster.set(program: try programPath("CounterDaemon"))
             for id in cluster.ids {

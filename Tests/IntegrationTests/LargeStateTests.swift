@@ -33,7 +33,7 @@ extension RealProcesses {
             let building = try MemoryWatch(cluster, leader)
             for id in 1...3 where id != away {
                 let exact = try cluster.client([id], followsLeader: false, timeout: .seconds(180))
-                let (snapshot, _) = try await exact.snapshot(compacting: true)
+                let snapshot = try await exact.takeSnapshot(compacting: true).snapshot
                 #expect(snapshot.size > 1 << 30)
             }
             let built = await building.stop()

@@ -14,7 +14,7 @@ extension RealProcesses {
             try await cluster.settledLeader()
             var all: [[String: Double]] = []
             for id in cluster.ids {
-                let lines = try await cluster.client([id], followsLeader: false).metrics().split(separator: "\n")
+                let lines = try await cluster.client([id], followsLeader: false).metricsText().split(separator: "\n")
                 let samples = lines.map { $0.split(separator: " ") }.filter { $0.count == 2 }
                 all.append(Dictionary(uniqueKeysWithValues: samples.map { (String($0[0]), Double($0[1]) ?? .nan) }))
             }

@@ -79,7 +79,7 @@ extension RealProcesses {
             for id in [1, 2] {
                 try await cluster.wait(for: id, "applies") { $0.appliedIndex >= end }
                 let member = try cluster.client([id], followsLeader: false, timeout: .seconds(120))
-                _ = try await member.snapshot(compacting: true)
+                _ = try await member.compact()
             }
             try cluster.start(3)
             return load

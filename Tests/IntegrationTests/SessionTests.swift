@@ -37,7 +37,7 @@ extension RealProcesses {
 
             // The result also survives a snapshot, a compacted log and a restart of all nodes.
             try cluster.start(leader)
-            _ = try await client.snapshot(compacting: true)
+            _ = try await client.compact()
             cluster.killAll()
             try cluster.startAll()
             let third = try await client.propose(command, as: call)

@@ -17,7 +17,7 @@ extension RealProcesses {
         private func server(in cluster: ProcessCluster) async throws -> Int {
             try await poll("a node serves the watch") {
                 for id in cluster.ids {
-                    let metrics = try? await cluster.client([id], timeout: .seconds(1)).metrics()
+                    let metrics = try? await cluster.client([id], timeout: .seconds(1)).metricsText()
                     let line = metrics?.split(separator: "\n").first { $0.hasPrefix("raft_streams") }
                     if let line, !line.hasSuffix(" 0") { return id }
                 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FoundationEssentials
 import Glibc
 import NIOPosix
 import RaftCore
@@ -40,6 +41,19 @@ struct ClientBackupTests {
         }
     }
 
+    @Test("A client's backup writes the same file as that of a node (Q1)")
+    func publicBackup() async throws {
+        try await withServer { client, path in
+            var bytes = Data()
+            let backup = try await client.backup()
+            try await backup.write { bytes += $0 }
+            try bytes.write(to: URL(filePath: path))
+            let reader = try BackupFileReader(path)
+            try reader.verify()
+            #expect(reader.header.snapshot == Samples.backup.snapshot && reader.fileBytes == backup.fileSize)
+        }
+    }
+
     @Test(
         "All chunks are requested from the node that took the snapshot, even if it does not lead (Q1)",
         arguments: [false, true])
@@ -51,7 +65,7 @@ struct ClientBackupTests {
         let node = try await FakeNode.start { request, _ in
             switch request.kind {
             case .propose: .error(.notLeader, leader: hint)
-            case .backup: .answer(ClientResponse(.backup(Samples.backup)))
+            case .call: .answer(.reply(Samples.backup))
             case .backupChunk(_, let offset, let count):
                 .answer(ClientResponse(.bytes(Array(Samples.backupBody[Int(offset)...].prefix(Int(count))))))
             default: .silence
@@ -63,29 +77,29 @@ struct ClientBackupTests {
         let offer = try await client.beginBackup(stale: stale)
         if !stale { _ = try await client.propose([1]) }
         #expect(
-            try await client.backupChunk(of: offer.snapshot.id, at: 5, count: 10) == Array(Samples.backupBody[5..<15]))
+            try await client.backupChunk(of: offer.id, at: 5, count: 10) == Array(Samples.backupBody[5..<15]))
         await client.close()
     }
 
     @Test("A chunk is requested again if the node ends the connection, as it does for a new certificate (Q1)")
     func reconnection() async throws {
         let node = try await FakeNode.start { _, earlier in
-            [.answer(ClientResponse(.backup(Samples.backup))), .goodbye, .answer(ClientResponse(.bytes([7])))][earlier]
+            [.answer(.reply(Samples.backup)), .goodbye, .answer(ClientResponse(.bytes([7])))][earlier]
         }
         let client = RaftClient(endpoints: [node.address], timeout: .seconds(10))
         let offer = try await client.beginBackup(stale: false)
-        #expect(try await client.backupChunk(of: offer.snapshot.id, at: 0, count: 1) == [7])
+        #expect(try await client.backupChunk(of: offer.id, at: 0, count: 1) == [7])
         await client.close()
     }
 
     @Test("If the node stops during the backup, raftctl starts again with another node (Q1)")
     func goneAway() async throws {
         let first = try await FakeNode.start { request, _ in
-            if case .backup = request.kind { .answer(ClientResponse(.backup(Samples.backup))) } else { .goodbye }
+            if case .call = request.kind { .answer(.reply(Samples.backup)) } else { .goodbye }
         }
         let second = try await FakeNode.start { request, _ in
             switch request.kind {
-            case .backup: .answer(ClientResponse(.backup(Samples.backup)))
+            case .call: .answer(.reply(Samples.backup))
             case .backupChunk(_, let offset, let count):
                 .answer(ClientResponse(.bytes(Array(Samples.backupBody[Int(offset)...].prefix(Int(count))))))
             default: .silence

@@ -1,12 +1,12 @@
 import NIOCore
 import NIOEmbedded
-import RaftClient
 import RaftCore
 import RaftNetwork
 import RaftTracing
 import Synchronization
 import Testing
 
+@testable import RaftClient
 @testable import RaftDaemon
 @testable import RaftService
 
@@ -35,8 +35,11 @@ struct ClientCertificateTests {
         let channel = try harness.greeted(as: owner)
         let requests: [[ClientRequest]] = [
             [.status, .members, .metrics, .query([1])], [.propose([1]), .openSession, .close(Samples.session)],
-            [.change([.remove(7)]), .transferLeadership(), .backup(), .traceLevels, .recording()]
-                + [ClientRequest(.verify), ClientRequest(.digest(DigestRequest(node: 1, index: 7)))],
+            [
+                .change([.remove(7)]), .call(TransferLeadership()), .call(BeginBackup(isStale: false)),
+                .call(SetTraceLevel()), .call(ReadRecording(first: 1)), .call(RequestDigests()),
+                .backupChunk(of: Samples.backup.id, at: 0, count: 1),
+            ],
         ]
         for (position, requests) in requests.enumerated() {
             try harness.send(requests, on: channel)

@@ -69,27 +69,4 @@ struct ClientGoldenTests {
         decoder.append(ByteBuffer(bytes: bytes))
         #expect(try decoder.nextFromServer() == .goodbye(goodbye))
     }
-
-    @Test("A status of a node without a cluster is read back")
-    func emptyStatus() throws {
-        let status = RaftStatus(member: Member(id: 1, incarnation: 0), clusterName: "", role: .follower, term: 0)
-        var decoder = ClientFrameDecoder()
-        decoder.append(
-            ByteBuffer(
-                bytes: Samples.bytes {
-                    ClientFrameEncoder.append(ClientResponse(.status(status)), id: 1, to: &$0)
-                }))
-        #expect(try decoder.nextFromServer() == .response(1, ClientResponse(.status(status))))
-    }
-
-    @Test("An empty configuration is read back")
-    func emptyMembership() throws {
-        var decoder = ClientFrameDecoder()
-        decoder.append(
-            ByteBuffer(
-                bytes: Samples.bytes {
-                    ClientFrameEncoder.append(ClientResponse(.members(Membership())), id: 1, to: &$0)
-                }))
-        #expect(try decoder.nextFromServer() == .response(1, ClientResponse(.members(Membership()))))
-    }
 }

@@ -43,7 +43,7 @@ struct ClientMachineTests {
                     return answer
                 case .query(let query, _):
                     return ClientResponse(Self.answer { .bytes(try state.machine.answer(query)) })
-                default: return ClientResponse(.status(Samples.status))
+                default: return .reply(Samples.status)
                 }
             }
         }

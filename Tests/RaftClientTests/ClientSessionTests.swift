@@ -1,12 +1,12 @@
 import NIOCore
 import NIOEmbedded
-import RaftClient
 import RaftCore
 import RaftMembership
 import RaftTracing
 import RaftTransportUnix
 import Testing
 
+@testable import RaftClient
 @testable import RaftDaemon
 @testable import RaftService
 
@@ -49,7 +49,7 @@ struct ClientSessionTests {
         harness.loop.run()
         #expect(
             try harness.received(on: channel).messages == [
-                .response(2, ClientResponse(.bytes([2]))), .response(3, ClientResponse(.members(Samples.membership))),
+                .response(2, ClientResponse(.bytes([2]))), .response(3, .reply(Samples.membership)),
             ])
         harness.service.answerNext(.success(([9], 7)))
         harness.loop.run()
@@ -80,10 +80,11 @@ struct ClientSessionTests {
         let harness = SessionHarness()
         let channel = try harness.greeted()
         harness.service.holdReports()
-        let requests = (0..<100).map { [ClientRequest(.status), .metrics, .members][$0 % 3] }
+        let requests = (0..<100).map { [ClientRequest.status, .metrics, .members][$0 % 3] }
         try harness.send(requests + [.propose([1])], on: channel)
         #expect(harness.service.waiting.isEmpty)
         var batches: [Int] = []
+        harness.loop.run()
         while batches.last != 0 {
             batches.append(harness.service.answerReports())
             harness.loop.run()
@@ -178,6 +179,7 @@ struct ClientSessionTests {
         try harness.send(
             [.setTraceLevel(.debug), .setTraceLevel(.error, of: "machine"), .setTraceLevel(.trace, of: "transport")],
             on: channel)
+        harness.loop.run()
         #expect([tracer, transport, machine].map(\.level) == [.debug, .trace, .error])
         harness.loop.advanceTime(by: .seconds(599))
         #expect([tracer, transport, machine].map(\.level) == [.debug, .trace, .error])
@@ -185,7 +187,8 @@ struct ClientSessionTests {
         #expect([tracer, transport, machine].map(\.level) == [.info, .info, .error])
         // Levels that are set on the node in the meantime stay.
         try harness.send([.setTraceLevel(.debug)], on: channel)
-        harness.hub.keepLevels()
+        harness.loop.run()
+        harness.hub.traceLevels.keep()
         harness.loop.advanceTime(by: .hours(1))
         #expect(tracer.level == .debug)
     }
@@ -257,22 +260,25 @@ struct ClientSessionTests {
         let harness = SessionHarness()
         let channel = try harness.greeted()
         try harness.send(
-            [ClientRequest(.unsupported(0x3F)), ClientRequest(.query([1], ReadConsistency(rawValue: 9))), .query([2])],
+            [
+                ClientRequest(.unsupported(0x3F)), ClientRequest(.query([1], ReadConsistency(rawValue: 9))),
+                ClientRequest(.call(EncodedCall(name: "later", body: []))), .query([2]),
+            ],
             on: channel)
         harness.loop.run()
         let codes = try harness.received(on: channel).messages.map { message -> RaftError.Code? in
             guard case .response(_, let response) = message, case .error(let error) = response.kind else { return nil }
             return error.code
         }
-        #expect(codes == [.notSupported, .notSupported, nil])
+        #expect(codes == [.notSupported, .notSupported, .notSupported, nil])
     }
 
     @Test("Connections and requests are counted by their outcome")
     func counted() throws {
         let harness = SessionHarness()
         let channel = try harness.greeted()
-        let later = ClientRequest(.metrics(ClientRequest.MetricsFormat(rawValue: 9)))
-        try harness.send([.propose([1]), .propose([2]), .propose([3]), .propose([4]), .metrics, later], on: channel)
+        let invalid = ClientRequest(.call(EncodedCall(name: GetMetrics.name, body: [])))
+        try harness.send([.propose([1]), .propose([2]), .propose([3]), .propose([4]), .metrics, invalid], on: channel)
         harness.loop.run()
         harness.service.answerNext()
         for code in [RaftError.Code.notLeader, .unknown, .refused] {
@@ -311,12 +317,13 @@ struct ClientSessionTests {
     func bootstrap() throws {
         let harness = SessionHarness()
         let channel = try harness.greeted()
-        let founder = ClientRequest.Founder(id: 1, addresses: ["unix:1"])
-        try harness.send([.bootstrap([1: ["unix:1"]]), ClientRequest(.bootstrap([founder, founder]))], on: channel)
+        var twice = Bootstrap([1: "unix:1"])
+        twice.members += twice.members
+        try harness.send([.call(Bootstrap([1: "unix:1"])), .call(twice)], on: channel)
         harness.loop.run()
         let messages = try harness.received(on: channel).messages
-        #expect(messages.first == .response(1, ClientResponse(.formed(Samples.cluster))))
-        #expect(harness.service.bootstraps == [[1: ["unix:1"]]])
+        #expect(messages.first == .response(1, .reply(Samples.cluster)))
+        #expect(harness.service.bootstraps == [[1: "unix:1"]])
         guard case .response(2, let response) = messages.last, case .error(let error) = response.kind else {
             Issue.record("the second was not refused: \(messages)")
             return
@@ -404,7 +411,7 @@ struct ClientSessionTests {
         first.pipeline.close(promise: nil)
         harness.loop.run()
         let next = try harness.greeted()
-        try harness.send([ClientRequest(.status)], on: next)
+        try harness.send([ClientRequest.status], on: next)
         harness.loop.run()
         #expect(try harness.received(on: next).messages.count == 1)
     }
@@ -483,7 +490,7 @@ struct ClientSessionTests {
         #expect(goodbye(try harness.received(on: connect(isOperator: false)).messages) == .overloaded)
         let operators = try (0..<4).map { _ in try connect(isOperator: true) }
         for channel in operators {
-            try harness.send([ClientRequest(.status)], on: channel)
+            try harness.send([ClientRequest.status], on: channel)
             harness.loop.run()
             // The messages are the hello and the status.
             #expect(try harness.received(on: channel).messages.count == 2)

@@ -290,11 +290,14 @@ struct DiagnosisTests {
         report.refusalDifference = RefusalDifference(index: 11, refusedBy: 2, appliedBy: 3)
         report.machineProblems = [StateMachineProblem("wrong", advice: "repair it")]
         let view = ClusterView(own: report, others: [MemberReport(Samples.status, state: .ready)])
-        #expect(try ClusterView(decoding: view.encode()) == view)
-        let bytes = report.encode()
-        #expect(try (bytes + [1, 2]).withUnsafeBytes { try MemberReport(decoding: $0) } == report)
+        #expect(try WireJSON.decode(ClusterView.self, from: WireJSON.encode(view)) == view)
+        let bytes = WireJSON.encode(report)
+        #expect(try WireJSON.decode(MemberReport.self, from: Array(#"{"later":[1],"#.utf8) + bytes[1...]) == report)
+        #expect(try WireJSON.decode(MemberState.self, from: Array(#""later""#.utf8)) == .unknown)
         for count in bytes.indices {
-            #expect(throws: WireError.self) { try bytes[..<count].withUnsafeBytes { try MemberReport(decoding: $0) } }
+            #expect(throws: WireJSON.Problem.self) {
+                try WireJSON.decode(MemberReport.self, from: Array(bytes[..<count]))
+            }
         }
     }
 }

@@ -65,24 +65,25 @@ struct NodeBackupTests {
     func staysReadable() async throws {
         try await withNode { node, client, directory in
             let offer = try await client.beginBackup()
-            #expect(offer.clusterName == "test" && offer.machine == "keyvalue" && offer.node == 1)
+            #expect(offer.clusterName == "test" && offer.machine == "keyvalue" && offer.id.node == 1)
             #expect(offer.snapshot.cluster == (await node.raft.status()).cluster)
             for number in 1...3 as ClosedRange<UInt8> {
                 try await put(client, number)
-                _ = try await client.snapshot(compacting: true)
+                _ = try await client.compact()
             }
             // A storage with a write-ahead log removes an old snapshot a little later.
             let isRemoved = await eventually { (try? node.raft.openBody(of: offer.snapshot.id)) == nil }
             #expect(isRemoved)
-            let body = try await client.backupChunk(of: offer.snapshot.id, at: 0, count: 1 << 20)
+            let part = try await client.backupChunk(of: offer.id, at: 5, count: 3)
+            let body = try await client.backupChunk(of: offer.id, at: 0, count: 1 << 20)
             #expect(UInt64(body.count) == offer.snapshot.size)
             #expect(BackupFile.checksum(body) == offer.snapshot.checksum)
-            let part = try await client.backupChunk(of: offer.snapshot.id, at: 5, count: 3)
             #expect(part == Array(body[5..<8]))
 
             // There are no new writes, so the snapshot is the same.
             let newest = try await client.beginBackup(stale: true)
-            #expect(try await client.beginBackup() == newest && newest.snapshot.last.index > offer.snapshot.last.index)
+            #expect(try await client.beginBackup().snapshot == newest.snapshot)
+            #expect(newest.snapshot.last.index > offer.snapshot.last.index)
 
             let path = directory + "/backup"
             _ = try await client.backup(to: try BackupFileWriter(to: path), taken: 1)
@@ -95,63 +96,40 @@ struct NodeBackupTests {
         }
     }
 
-    private func open(_ snapshot: SnapshotID, in bodies: BackupBodies<AnyStateMachine>) async -> RaftError.Code? {
-        await withCheckedContinuation { continuation in
-            bodies.open(snapshot) { result in
-                if case .failure(let error) = result {
-                    continuation.resume(returning: error.code)
-                } else {
-                    continuation.resume(returning: nil)
-                }
+    @Test(
+        "The number of backups in progress is limited, and an abandoned one is replaced by the next (Q1)",
+        arguments: [false, true])
+    func bounded(areAbandoned: Bool) async throws {
+        try await withNode { node, _, _ in
+            let backups = OfferedBackups(raft: node.raft, shortTimeout: areAbandoned ? 0 : 60_000_000_000)
+            for number in 1...5 {
+                let found = await code { () async throws(RaftError) in try await backups.offer(of: "") }
+                #expect(found == (number < 5 || areAbandoned ? nil : .overloaded))
             }
-        }
-    }
-
-    @Test("The number of backups in progress is limited, and an abandoned one is replaced by the next (Q1)")
-    func bounded() async throws {
-        try await withNode { node, client, _ in
-            let busy = BackupBodies(raft: node.raft, idleTimeoutWhenFull: .max)
-            let abandoned = BackupBodies(raft: node.raft, idleTimeoutWhenFull: 0)
-            for number in 1...5 as ClosedRange<UInt8> {
-                try await put(client, number)
-                let (snapshot, _) = try await client.snapshot()
-                let expected: RaftError.Code? = number < 5 ? nil : .overloaded
-                #expect(await open(snapshot, in: busy) == expected)
-                #expect(await open(snapshot, in: abandoned) == nil)
-            }
-            #expect(busy.count == 4 && abandoned.count == 4)
+            #expect(backups.count == 4)
         }
     }
 
     @Test("A request for an impossible part of a backup is refused (Q1)")
     func impossibleParts() async throws {
         try await withNode { _, client, _ in
-            let snapshot = try await client.beginBackup().snapshot.id
-            for (offset, count) in [(snapshot.size, 1), (0, 0), (0, (1 << 20) + 1)] as [(UInt64, Int)] {
+            let offer = try await client.beginBackup()
+            for (offset, count) in [(offer.snapshot.size, 1), (0, 0), (0, (1 << 20) + 1)] as [(UInt64, Int)] {
                 let found = await code { () async throws(RaftError) in
-                    try await client.backupChunk(of: snapshot, at: offset, count: count)
+                    try await client.backupChunk(of: offer.id, at: offset, count: count)
                 }
                 #expect(found == .refused)
             }
         }
     }
 
-    @Test("An abandoned backup is closed, and can be continued while its snapshot exists (Q1)")
+    @Test("An abandoned backup is closed, and its client is told to begin again (Q1)")
     func letGo() async throws {
-        try await withNode { node, client, _ in
-            let (snapshot, _) = try await client.snapshot()
-            let bodies = BackupBodies(raft: node.raft, idleTimeout: 1)
-            await withCheckedContinuation { continuation in
-                bodies.open(snapshot) { _ in continuation.resume() }
-            }
-            while bodies.count > 0 { await Task.yield() }
-            // The snapshot is still the newest one, so it is opened again.
-            #expect(try await client.backupChunk(of: snapshot, at: 0, count: 4).count == 4)
-            var gone = snapshot
-            gone.checksum ^= 1
-            let found = await code { () async throws(RaftError) in
-                try await client.backupChunk(of: gone, at: 0, count: 4)
-            }
+        try await withNode { node, _, _ in
+            let backups = OfferedBackups(raft: node.raft, idleTimeout: 1)
+            let offer = try await backups.offer(of: "")
+            while backups.count > 0 { await Task.yield() }
+            let found = await code { () async throws(RaftError) in try await backups.read(offer.id, at: 0, count: 4) }
             #expect(found == .snapshotFailed)
         }
     }

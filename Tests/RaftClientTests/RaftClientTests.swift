@@ -254,7 +254,7 @@ struct RaftClientTests {
 
     @Test("A request for a snapshot is sent once, because each repetition would take another snapshot")
     func snapshotsAreAskedForOnce() {
-        #expect(!ClientRequest.snapshot().isRepeatable && !ClientRequest.snapshot(compacting: true).isRepeatable)
+        for compacts in [false, true] { #expect(!ClientRequest.call(TakeSnapshot(compacts: compacts)).isRepeatable) }
         #expect(ClientRequest.status.isRepeatable)
     }
 

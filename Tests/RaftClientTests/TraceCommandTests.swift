@@ -1,13 +1,13 @@
 import ArgumentParser
 import Glibc
 import NIOPosix
-import RaftClient
 import RaftCore
 import RaftDaemon
 import RaftTracing
 import TestHelpers
 import Testing
 
+@testable import RaftClient
 @testable import raftctl
 
 @Suite("Trace levels and flight recordings through the client protocol", .timeLimit(.minutes(1)))

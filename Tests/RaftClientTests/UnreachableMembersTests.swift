@@ -1,4 +1,3 @@
-import NIOCore
 import RaftClient
 import RaftCore
 import RaftMembership
@@ -17,10 +16,7 @@ struct UnreachableMembersTests {
 
     @Test("The status that clients get has these members")
     func codec() throws {
-        var decoder = ClientFrameDecoder()
-        let bytes = Samples.bytes { ClientFrameEncoder.append(ClientResponse(.status(status)), id: 1, to: &$0) }
-        decoder.append(ByteBuffer(bytes: bytes))
-        #expect(try decoder.nextFromServer() == .response(1, ClientResponse(.status(status))))
+        #expect(try WireJSON.decode(RaftStatus.self, from: WireJSON.encode(status)) == status)
     }
 
     @Test("raftctl names the wrong address and the command that corrects it, and the outdated members (C10)")

@@ -120,7 +120,7 @@ struct DaemonTLSTests {
             let error = await #expect(throws: RaftError.self) { try await client.propose(Self.command) }
             #expect(error?.message.contains("needs the role write") == true, "\(error as Any)")
         }
-        #expect(try await client.metrics().contains("\nraft_certificate_expiry_seconds "))
+        #expect(try await client.metricsText().contains("\nraft_certificate_expiry_seconds "))
         await client.close()
         await node.shutdown()
     }
@@ -154,7 +154,7 @@ struct DaemonTLSTests {
         _ = try TestCertificates(in: files.directory.path + "/tls")
         let configuration = try files.configuration(["tls.maximumAge=10s"])
         #expect(node.reload { configuration }.refusal == nil)
-        while try await client.metrics().contains("\nraft_client_connections_accepted_total 1\n") {
+        while try await client.metricsText().contains("\nraft_client_connections_accepted_total 1\n") {
             _ = try await client.propose(Self.command)
         }
         await client.close()

@@ -57,7 +57,7 @@ struct AdminTests {
         #expect(
             try await client.translate(client.query(client.translate(Array(#""total""#.utf8), .query)), .answer) == [50]
         )
-        #expect(try await client.metrics().contains("raft_client_connections 1"))
+        #expect(try await client.metricsText().contains("raft_client_connections 1"))
         await client.close()
         try await node.running.stop()
     }

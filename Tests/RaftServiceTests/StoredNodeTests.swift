@@ -252,33 +252,29 @@ struct StoredNodeTests {
     func streamedBackups(areInStep: Bool) async throws {
         try await live(adding: [1]) { node in
             disk.change { $0.committed.numbers = (0..<800_000).map { $0 << 40 } }
-            let bodies = BackupBodies(raft: node, idleTimeoutWhenFull: .max)
-            @Sendable func open() async throws -> SnapshotID {
-                try await withCheckedContinuation { done in bodies.openCopy { done.resume(returning: $0) } }.get().id
+            let backups = OfferedBackups(raft: node, shortTimeout: 60_000_000_000)
+            let offers = [try await backups.offer(of: ""), try await backups.offer(of: "")]
+            func read(_ client: Int, at offset: UInt64) async throws -> [UInt8] {
+                try await backups.read(offers[client].id, at: offset, count: 1_000_000)
             }
-            func read(_ id: SnapshotID, at offset: UInt64) async throws -> [UInt8] {
-                try await withCheckedContinuation { done in
-                    bodies.read(id, at: offset, count: 1_000_000, hasRoom: { true }) { done.resume(returning: $0) }
-                }.get()
-            }
-            let id = try await open()
-            try #require(try await open() == id && id.size > 5_000_000)
+            let id = offers[0].snapshot.id
+            try #require(offers[1].snapshot.id == id && id.size > 5_000_000)
             // The views keep their state.
             disk.change { $0.committed.numbers = [] }
             let offsets = Array(stride(from: 0, to: id.size, by: 1_000_000))
             let inTurn = [0, 1].flatMap { client in offsets.map { (offset: $0, client: client) } }
             var checksums: [UInt32] = [0, 0]
             for (offset, client) in areInStep ? inTurn.sorted(by: { $0.offset < $1.offset }) : inTurn {
-                let bytes = try await read(id, at: offset)
+                let bytes = try await read(client, at: offset)
                 checksums[client] = bytes.withUnsafeBytes { SnapshotBody.checksum(checksums[client], $0) }
             }
             #expect(checksums == [id.checksum, id.checksum])
-            #expect(await #expect(throws: RaftError.self) { try await read(id, at: 0) }?.code == .snapshotFailed)
+            #expect(await #expect(throws: RaftError.self) { try await read(0, at: 0) }?.code == .snapshotFailed)
             for number in 1...4 {
                 _ = try await node.propose(number)
-                #expect(await eventually { (try? await open()) != nil })
+                #expect(await eventually { (try? await backups.offer(of: "")) != nil })
             }
-            #expect(bodies.count == 4)
+            #expect(await #expect(throws: RaftError.self) { try await backups.offer(of: "") }?.code == .overloaded)
         }
     }
 

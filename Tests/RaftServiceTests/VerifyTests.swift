@@ -5,6 +5,7 @@ import RaftService
 import TestHelpers
 import Testing
 
+@testable import RaftCore
 @testable import raftctl
 
 /// A state machine with the usual mistake: it stores the time of its own host.
@@ -134,8 +135,9 @@ struct VerifyTests {
         disk.change { $0.committed.numbers[1] = 9 }
         let failure = await #expect(throws: Failure.self) { try await trio.run(["verify", "--output", "json"]) }
         #expect(failure?.status == .statesDiffer && failure?.message.hasSuffix("on node 3") == true)
-        #expect(await trio.alarms() == [3])
-        #expect(trio.events.filter { !$1.events(of: .stateDiffers).isEmpty }.map(\.key) == [3])
+        while await trio.alarms() != [3] { _ = try await trio.client.clusterView() }
+        let events = trio.events
+        #expect(await eventually { events.filter { !$1.events(of: .stateDiffers).isEmpty }.map(\.key) == [3] })
 
         let fresh = ListDisk()
         try await trio.followAdvice(of: trio.client.verify(), for: 3, with: StoredList(fresh))
@@ -165,8 +167,8 @@ struct VerifyTests {
         #expect(comparison.groups == [[1], [2], [3]] && comparison.majority == nil && comparison.differing.isEmpty)
         #expect(comparison.failure?.status == .statesDiffer)
         #expect(comparison.text.contains("group 3") && !comparison.text.contains("raftctl"))
-        #expect(await trio.alarms() == [1, 2, 3])
-        #expect(try await trio.client.metrics().contains("\nraft_state_differs 1"))
+        while await trio.alarms() != [1, 2, 3] { _ = try await trio.client.clusterView() }
+        #expect(try await trio.client.metricsText().contains("\nraft_state_differs 1"))
         await trio.stop()
     }
 
@@ -185,8 +187,8 @@ struct VerifyTests {
         #expect(trio.events.values.allSatisfy { $0.events(of: .stateDiffers).count == 1 })
 
         #expect(try await trio.client.verify().isVerified)
+        while await !trio.alarms().isEmpty { _ = try await trio.client.clusterView() }
         #expect(try await trio.refusalProblems().isEmpty)
-        #expect(await trio.alarms().isEmpty)
         await trio.stop()
     }
 
@@ -222,7 +224,7 @@ struct VerifyTests {
         let comparison = StateComparison(
             index: 7,
             membership: try Membership(members: members.map { .init(member: $0, addresses: []) }, voters: ids),
-            digests: [1: .value(1), 2: .value(1), 3: .value(2)], reports: reports)
+            digests: [1: .value(hash: 1), 2: .value(hash: 1), 3: .value(hash: 2)], reports: reports)
         #expect(comparison.text.contains("Keep a copy of every state"))
         #expect(comparison.text.contains("version 1: node 3\nversion 2: nodes 1, 2\n") == (version == 2))
         #expect(comparison.text.contains("To replace the state of node 3") == (version == 1))
@@ -271,11 +273,43 @@ struct VerifyTests {
         }
         try await trio.start(3, StoredList())
         try await trio[3].wait(for: .applied(down.index))
-        let skipped = await withCheckedContinuation { continuation in
-            trio[3].digest(at: down.index) { continuation.resume(returning: $0) }
-        }
-        #expect("\(skipped)".contains("missing(\"it has skipped the entry with a snapshot"))
+        var report = MemberReport(await trio[3].status(), state: .ready)
+        report.digests = trio[3].digests
+        #expect("\(report.digest(at: down.index))".contains("it has skipped the entry with a snapshot"))
         #expect(await trio.alarms().isEmpty)
+        await trio.stop()
+    }
+
+    @Test("A member decides by itself, and raises no alarm while a digest that can make a majority is to come (C16)")
+    func ownVerdict() throws {
+        let members = [1, 2, 3].map { Member(id: NodeID($0), incarnation: 1) }
+        let membership = try Membership(members: members.map { .init(member: $0, addresses: []) }, voters: [1, 2, 3])
+        /// Returns the verdict of node 1. A node without a hash has not applied the entry yet.
+        func verdict(_ hashes: UInt64?...) -> DigestVerdict? {
+            let reports = zip(members, hashes).map { member, hash in
+                var report = MemberReport(
+                    RaftStatus(member: member, clusterName: "a", role: .follower, term: 1), state: .ready)
+                report.status.membership = membership
+                if let hash { report.digests = [IndexedDigest(index: 7, digest: .value(hash: hash))] }
+                return report
+            }
+            return ClusterView(own: reports[0], others: Array(reports.dropFirst())).verdict(at: 7)
+        }
+        #expect(verdict(1, 1, nil) == .agrees && verdict(1, 2, 2) == .differs)
+        #expect(verdict(1, 2, 3) == .undecided && verdict(1, 2) == .undecided)
+        #expect(verdict(1, 2, nil) == nil && verdict(1) == nil && verdict(nil, 1, 1) == nil)
+    }
+
+    @Test("One function operates a cluster through a node or through a client", arguments: [false, true])
+    func operations(isClient: Bool) async throws {
+        let trio = try await Trio { _ in Total() }
+        _ = try await trio[1].propose(1)
+        let cluster: any ClusterOperations = isClient ? trio.client : trio[1]
+        let changed = try await cluster.change([.demote(3)], ifMembershipIs: nil)
+        #expect(changed.membership.voters == [1, 2])
+        #expect(try await cluster.backup(.linearizable).index >= changed.id.index)
+        #expect(try await cluster.snapshot().last.index > .zero)
+        #expect(try await cluster.metricsText().contains("\nraft_term "))
         await trio.stop()
     }
 
@@ -292,10 +326,12 @@ struct VerifyTests {
         let membership = try Membership(
             members: nodes.map { .init(member: Member(id: $0, incarnation: 1), addresses: [], isWitness: $1 == "w") },
             voters: nodes.filter { $1 != "l" }.map(\.0))
-        let answers = zip(nodes, digests).map { ($0.0, $1 == 0 ? StateDigest.pending("it is slow") : .value($1)) }
+        let answers = zip(nodes, digests).map {
+            ($0.0, $1 == 0 ? StateDigest.pending(reason: "slow") : .value(hash: $1))
+        }
         let comparison = StateComparison(
             index: 7, membership: membership, digests: Dictionary(uniqueKeysWithValues: answers))
         #expect(comparison.majority == majority && comparison.isVerified == isVerified)
-        #expect(comparison.verdicts.count == told)
+        #expect(nodes.count { comparison.verdict(on: $0.0) != nil } == told)
     }
 }

@@ -166,7 +166,6 @@ final class ClientOperation {
             case .success(let response):
                 connection.lastSuccess = .now()
                 confirm(route)
-                if let offer = response.backup { router.offered(offer.snapshot.id, at: route) }
                 answeredBy?(connection, route)
                 finish(.success(response))
             case .failure(let error): failed(error, at: route, connection.server)
@@ -192,7 +191,8 @@ final class ClientOperation {
     private func confirm(_ route: ClientRoute) {
         switch request.kind {
         // Other nodes answer these too.
-        case .snapshot, .backupChunk: break
+        case .backupChunk: break
+        case .call(let call): if call.policy.target == .leader { router.confirmed(route) }
         default: if request.wantsLeader { router.confirmed(route) }
         }
     }

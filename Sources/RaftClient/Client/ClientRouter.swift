@@ -36,8 +36,8 @@ final class ClientRouter {
     private var nextSearch = NIODeadline.distantPast
     private var searchPause = ClientRouter.searchPauses.lowerBound
     private var isClosed = false
-    /// The routes to the nodes that hold snapshots offered as backups.
-    private var backups: [SnapshotID: ClientRoute] = [:]
+    /// The routes to the nodes that have offered backups.
+    private var backups: [BackupID: ClientRoute] = [:]
     private static let maximumBackups = 16
 
     init(
@@ -93,7 +93,7 @@ final class ClientRouter {
 
     /// Returns the route on which `request` is tried first.
     func target(for request: ClientRequest) -> ClientRoute {
-        if case .backupChunk(let snapshot, _, _) = request.kind, let route = backups[snapshot] { return route }
+        if case .backupChunk(let backup, _, _) = request.kind, let route = backups[backup] { return route }
         guard options.followsLeader, request.wantsLeader, let leader else {
             return ClientRoute(address: endpoints.current)
         }
@@ -134,10 +134,10 @@ final class ClientRouter {
         if leader == route { leader = nil }
     }
 
-    /// Stores the route to the only node that has this snapshot.
-    func offered(_ snapshot: SnapshotID, at route: ClientRoute) {
+    /// Stores the route to the only node that has this backup.
+    func offered(_ backup: BackupID, at route: ClientRoute) {
         if backups.count >= Self.maximumBackups { backups = [:] }
-        backups[snapshot] = route
+        backups[backup] = route
     }
 
     /// Stores the route on which the leader has answered. A direct route replaces a relayed one.

@@ -1,7 +1,7 @@
 public import NIOCore
 public import NIOPosix
 public import RaftCore
-public import RaftMembership
+package import RaftMembership
 import RaftNetwork
 public import RaftTracing
 import Synchronization
@@ -134,71 +134,11 @@ public final class RaftClient: Sendable {
 
     // MARK: Nodes
 
-    /// Returns the status of one node: the first endpoint that answers.
-    public func status() async throws(RaftError) -> RaftStatus { try await perform(.status) { $0.status } }
-
     /// Returns the name of the cluster that this client stays with; nil if it knows none yet, or is closed.
     package func clusterName() async -> String? {
         await withCheckedContinuation { continuation in
             if !withRouter({ continuation.resume(returning: $0.clusterName) }) { continuation.resume(returning: nil) }
         }
-    }
-
-    /// Returns the whole cluster as the first endpoint that answers sees it.
-    package func clusterView() async throws(RaftError) -> ClusterView {
-        try await perform(ClientRequest(.cluster)) { $0.bytes.flatMap { try? ClusterView(decoding: $0) } }
-    }
-
-    /// Returns the metrics of the first endpoint that answers, in Prometheus' text format, version 0.0.4.
-    public func metrics() async throws(RaftError) -> String {
-        try await perform(.metrics) { $0.bytes.map { String(decoding: $0, as: UTF8.self) } }
-    }
-
-    /// Returns the members known to the first endpoint that answers.
-    public func members() async throws(RaftError) -> Membership { try await perform(.members) { $0.members } }
-
-    /// Forms a cluster from exactly these members (rule M9). Each comes with the addresses where its peers reach it.
-    /// - Returns: The identity of the new cluster.
-    public func bootstrap(_ members: [NodeID: [String]]) async throws(RaftError) -> ClusterID {
-        try await perform(.bootstrap(members)) { $0.cluster }
-    }
-
-    /// Adds, promotes, demotes and removes members in one change (§6).
-    ///
-    /// New voters must first receive the log, so set a time-out that is long enough.
-    /// - Returns: The new configuration, which is committed.
-    public func change(
-        _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil
-    ) async throws(RaftError) -> Membership {
-        try await perform(.change(changes, ifMembershipIs: expected)) { $0.members }
-    }
-
-    /// Hands leadership over to the given voter, or to the best one (D§3.10).
-    /// - Returns: The new leader.
-    public func transferLeadership(to target: NodeID? = nil) async throws(RaftError) -> NodeID {
-        try await perform(.transferLeadership(to: target)) { $0.newLeader }
-    }
-
-    /// Begins the switch to another library of the state machine, such as `SQLite 3.45.1` (rule C17).
-    ///
-    /// Commands are refused with `SwitchingLibrary` until a voter is restarted with that library.
-    public func switchLibrary(to library: String) async throws(RaftError) {
-        _ = try await perform(ClientRequest(.switchLibrary(library))) { $0.bytes }
-    }
-
-    /// Takes back a switch of the library that has not ended, so that commands are applied again.
-    public func cancelLibrarySwitch() async throws(RaftError) {
-        _ = try await perform(ClientRequest(.switchLibrary(nil))) { $0.bytes }
-    }
-
-    /// Takes a snapshot of everything that the leader has applied. If the client does not follow the leader, the first
-    /// endpoint takes the snapshot.
-    /// - Parameter compacting: Whether to remove all entries before the snapshot from the log.
-    /// - Returns: The node's newest snapshot, which is durable, and the last index that was removed from its log.
-    public func snapshot(
-        compacting: Bool = false
-    ) async throws(RaftError) -> (snapshot: SnapshotID, purged: LogIndex) {
-        try await perform(.snapshot(compacting: compacting)) { $0.snapshot }
     }
 
     /// Closes all connections. Running calls fail with `closed`. Idempotent.
@@ -223,8 +163,10 @@ public final class RaftClient: Sendable {
         return true
     }
 
+    /// - Parameter answeredBy: Gets the route of a successful answer, on the event loop, before this function returns.
     func perform<Value>(
-        _ request: ClientRequest, timeout: Duration? = nil, _ value: (ClientResponse) -> Value?
+        _ request: ClientRequest, timeout: Duration? = nil,
+        answeredBy: (@Sendable (ClientConnection, ClientRoute) -> Void)? = nil, _ value: (ClientResponse) -> Value?
     ) async throws(RaftError) -> Value {
         var request = request
         request.trace = tracer.currentTrace ?? options.trace
@@ -234,7 +176,7 @@ public final class RaftClient: Sendable {
         } else if tracer.hasSpans, request.trace == nil {
             request.trace = .unsampled
         }
-        let result = await send(request, timeout)
+        let result = await send(request, timeout: timeout, answeredBy: answeredBy)
         if let span { end(span, result) }
         let response = try result.get()
         guard let value = value(response) else {
@@ -251,7 +193,7 @@ public final class RaftClient: Sendable {
     }
 
     private func send(
-        _ request: ClientRequest, _ timeout: Duration?
+        _ request: ClientRequest, timeout: Duration?, answeredBy: (@Sendable (ClientConnection, ClientRoute) -> Void)?
     ) async -> Result<ClientResponse, RaftError> {
         let id = makeID()
         let cancellation = CancellationFlag()
@@ -259,7 +201,9 @@ public final class RaftClient: Sendable {
             await withCheckedContinuation { continuation in
                 eventLoop.execute { [router] in
                     if cancellation.isSet { return continuation.resume(returning: .failure(.cancelledBeforeSending)) }
-                    router.value.start(id, request, timeout: timeout) { continuation.resume(returning: $0) }
+                    router.value.start(id, request, timeout: timeout, answeredBy: answeredBy) {
+                        continuation.resume(returning: $0)
+                    }
                 }
             }
         } onCancel: {

@@ -43,7 +43,6 @@ package final class RequestRelay {
     /// The time after an answer in which a node counts as alive.
     private static let freshness = TimeAmount.milliseconds(100)
     private static let maximumChanges = 8
-    private static let maximumBackups = 16
 
     private let eventLoop: any EventLoop
     private let checkInterval: TimeAmount
@@ -52,8 +51,6 @@ package final class RequestRelay {
     private var options = ClientConnectionOptions()
     /// All connections, also those that end after their last call.
     private var links: [(key: Key, link: Link)] = []
-    /// The nodes that hold the snapshots that were offered as backups, the latest last.
-    private var backups: [(snapshot: SnapshotID, node: NodeID)] = []
     private var changes: UInt64 = 0
     private var isCheckPlanned = false
 
@@ -70,10 +67,7 @@ package final class RequestRelay {
         options.maximumFrameBytes = MessageCodec.maximumMessageBytes
     }
 
-    /// Returns the node that has offered this snapshot in answer to a relayed request, or nil.
-    package func holder(of snapshot: SnapshotID) -> NodeID? { backups.last { $0.snapshot == snapshot }?.node }
-
-    /// Sends a request to the leader.
+    /// Sends a request to the leader, or a request for a chunk to the former leader that has offered the backup.
     /// - Parameter completion: Gets the leader's answer. Without one it gets an error, whose outcome is *rejected* only
     ///   if the leader has certainly not executed the request.
     /// - Returns: For a change of the membership, a function that gives it up.
@@ -104,7 +98,9 @@ package final class RequestRelay {
             // A client may come here because the leader hangs. Its request must then be rejected, and not be sent to
             // end as unknown. So the leader first has to answer another one.
             link.waiting.append((request, done))
-            if link.waiting.count == 1 { link.connection?.call(.members) { [self] _ in sendWaiting(on: link) } }
+            if link.waiting.count == 1 {
+                link.connection?.call(.call(GetMembers())) { [self] _ in sendWaiting(on: link) }
+            }
         }
         if known == nil { connect(link, key) }
         planCheck()
@@ -121,8 +117,8 @@ package final class RequestRelay {
     private func lane(for request: ClientRequest) -> Lane? {
         switch request.kind {
         case .query: return .queries
-        case .backup, .backupChunk: return .backups
-        case .change:
+        case .backupChunk: return .backups
+        case .call(let call) where call.policy.endsWithClient:
             let waiting = links.count { if case .change = $0.key.lane { true } else { false } }
             changes += 1
             return waiting < Self.maximumChanges ? .change(changes) : nil
@@ -137,20 +133,10 @@ package final class RequestRelay {
     ) -> ClientResponse.Kind {
         var error: RaftError
         switch result {
-        case .success(let response):
-            if let offer = response.backup {
-                backups = backups.suffix(Self.maximumBackups - 1) + [(offer.snapshot.id, leader.id)]
-            }
-            return response.kind
+        case .success(let response): return response.kind
         case .failure(let failure): error = failure
         }
-        var isChunk = false
-        if case .backupChunk(let snapshot, _, _) = request.kind {
-            isChunk = true
-            if error.code == .snapshotFailed || error.code == .unreachable {
-                backups.removeAll { $0.snapshot == snapshot }
-            }
-        }
+        let isChunk = if case .backupChunk = request.kind { true } else { false }
         switch error.code {
         case .connectionLost where error.outcome == .unknown:
             error.message =
@@ -236,7 +222,7 @@ package final class RequestRelay {
             link.silentChecks = key.node == leader ? 0 : link.silentChecks + 1
             let reason = "it does not answer, and no longer leads"
             // A former leader can finish a backup, which takes long.
-            let isBackup = key.lane == .backups && link.connection != nil && backups.contains { $0.node == key.node }
+            let isBackup = key.lane == .backups && link.connection != nil
             if link.silentChecks > 0, !isBackup { rejectWaiting(on: link, reason) }
             if link.silentChecks >= (isBackup ? 100 : 6) { end(link, reason) }
         }

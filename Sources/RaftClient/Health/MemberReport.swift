@@ -2,7 +2,7 @@ package import RaftCore
 package import RaftMembership
 
 /// The state of a member in one word: ready, or the first reason why it is not.
-package enum MemberState: String, Sendable {
+package enum MemberState: String, Codable, Sendable {
     case ready
     /// The node shuts down, or has stopped after an error.
     case stopped
@@ -16,10 +16,13 @@ package enum MemberState: String, Sendable {
     case unreachable
     /// The member is heard from, but there is no report of it, or one with a state of a later release.
     case unknown
+
+    package init(from decoder: any Decoder) throws { self = Self(rawValue: try String(from: decoder)) ?? .unknown }
 }
 
-/// A member's report on itself, for operators. `WireFormat.md` describes the bytes.
-package struct MemberReport: Hashable, Sendable {
+/// A member's report on itself, for operators. Members send it as JSON, so a property that a later release adds must
+/// be optional. `WireFormat.md` describes it.
+package struct MemberReport: Hashable, Codable, Sendable {
     package var status: RaftStatus
     package var state: MemberState
     /// Whether the member has committed an entry of its term. Before that, a leader's commit index may be too low.
@@ -29,7 +32,7 @@ package struct MemberReport: Hashable, Sendable {
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
     /// The members that it has lost contact with, and the time since their last message.
-    package var lost: [NodeID: Duration] = [:]
+    @Silences package var lost: [NodeID: Duration] = [:]
     /// The snapshot that it receives or installs.
     package var snapshot: RaftStatus.Transfer?
     /// The size of its data directory; nil if it has none, or it was not measured yet.
@@ -50,114 +53,45 @@ package struct MemberReport: Hashable, Sendable {
     package var refusalDifference: RefusalDifference?
     /// The problems that its state machine names.
     package var machineProblems: [StateMachineProblem] = []
+    /// The latest digests of its state, oldest first (rule C16).
+    package var digests: [IndexedDigest] = []
 
     package init(_ status: RaftStatus, state: MemberState) {
         self.status = status
         self.state = state
     }
 
-    package func encode() -> [UInt8] {
-        var writer = ByteWriter(capacity: 1024)
-        writer.writeBlock(status.encode())
-        writer.writeString(state.rawValue)
-        let flags = [hasCommittedInTerm, stateDiffers, snapshot != nil, isDiskStalled]
-        writer.write(flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) })
-        if let snapshot {
-            for number in [snapshot.index.rawValue, snapshot.bytes, snapshot.acknowledgedBytes] { writer.write(number) }
-        }
-        for number in [usedBytes ?? .max, freeBytes ?? .max, reads, installedSnapshots] { writer.write(number) }
-        writer.write(UInt16(lost.count))
-        for (id, silence) in lost.sorted(by: { $0.key < $1.key }) {
-            writer.write(id.rawValue)
-            writer.write(silence.milliseconds)
-        }
-        writer.write(UInt8(commitTimes.count))
-        for count in commitTimes { writer.write(count) }
-        writer.write(UInt32(clamping: programVersion))
-        writer.write(refusals)
-        writer.write(refusalDifference)
-        writer.write(machineProblems)
-        return writer.bytes
-    }
-
-    /// Decodes a report. Ignores flags and bytes at the end that a later release has added.
-    package init(decoding bytes: UnsafeRawBufferPointer) throws(WireError) {
-        var reader = ByteReader(bytes)
-        var block = ByteReader(try reader.readRaw(Int(try reader.read(UInt32.self))))
-        status = try RaftStatus(from: &block)
-        state = MemberState(rawValue: try reader.readString()) ?? .unknown
-        let flags: UInt8 = try reader.read()
-        hasCommittedInTerm = flags & 1 != 0
-        stateDiffers = flags & 2 != 0
-        isDiskStalled = flags & 8 != 0
-        if flags & 4 != 0 {
-            snapshot = RaftStatus.Transfer(
-                index: LogIndex(try reader.readBounded()), bytes: try reader.read(),
-                acknowledgedBytes: try reader.read())
-        }
-        let used: UInt64 = try reader.read()
-        let free: UInt64 = try reader.read()
-        usedBytes = used == .max ? nil : used
-        freeBytes = free == .max ? nil : free
-        reads = try reader.read()
-        installedSnapshots = try reader.read()
-        for _ in 0..<(try reader.read(UInt16.self)) {
-            let id = NodeID(try reader.read())
-            lost[id] = .milliseconds(try reader.readBounded())
-        }
-        for _ in 0..<(try reader.read(UInt8.self)) { commitTimes.append(try reader.read()) }
-        programVersion = Int(try reader.read(UInt32.self))
-        refusals = try reader.readRefusals()
-        refusalDifference = try reader.readRefusalDifference()
-        for _ in 0..<(try reader.read(UInt8.self)) {
-            machineProblems.append(StateMachineProblem(try reader.readString(), advice: try reader.readString()))
-        }
+    /// Returns the member's digest at an entry, or the reason why it has none.
+    package func digest(at index: LogIndex) -> StateDigest {
+        digests.first { $0.index == index }?.digest ?? status.reasonForNoDigest(at: index)
     }
 }
 
-extension ByteWriter {
-    fileprivate mutating func write(_ refusals: RefusedEntries) {
-        write(refusals.after.rawValue)
-        write(refusals.through.rawValue)
-        write(UInt16(refusals.indexes.count))
-        for index in refusals.indexes { write(index.rawValue) }
+/// Codes a duration for each of some nodes as a sorted list, with nanoseconds.
+@propertyWrapper
+package struct Silences: Hashable, Codable, Sendable {
+    private struct Item: Codable {
+        var node: NodeID
+        var silence: UInt64
     }
 
-    fileprivate mutating func write(_ difference: RefusalDifference?) {
-        write(difference?.index.rawValue ?? 0)
-        guard let difference else { return }
-        write(difference.refusedBy.rawValue)
-        write(difference.appliedBy.rawValue)
+    package var wrappedValue: [NodeID: Duration]
+
+    package init(wrappedValue: [NodeID: Duration]) { self.wrappedValue = wrappedValue }
+
+    package init(from decoder: any Decoder) throws {
+        let items = try [Item](from: decoder)
+        wrappedValue = Dictionary(items.map { ($0.node, .nanoseconds($0.silence)) }) { first, _ in first }
     }
 
-    /// Writes the beginnings of the first problems, so that the report stays small.
-    fileprivate mutating func write(_ problems: [StateMachineProblem]) {
-        let problems = problems.prefix(4)
-        write(UInt8(problems.count))
-        for text in problems.flatMap({ [$0.message, $0.advice] }) {
-            writeString(String(decoding: text.utf8.prefix(1000), as: UTF8.self))
-        }
-    }
-}
-
-extension ByteReader {
-    fileprivate mutating func readRefusals() throws(WireError) -> RefusedEntries {
-        var refusals = RefusedEntries()
-        refusals.after = LogIndex(try readBounded())
-        refusals.through = LogIndex(try readBounded())
-        for _ in 0..<(try read(UInt16.self)) { refusals.indexes.append(LogIndex(try readBounded())) }
-        return refusals
-    }
-
-    fileprivate mutating func readRefusalDifference() throws(WireError) -> RefusalDifference? {
-        let index = LogIndex(try readBounded())
-        guard index != .zero else { return nil }
-        return RefusalDifference(index: index, refusedBy: NodeID(try read()), appliedBy: NodeID(try read()))
+    package func encode(to encoder: any Encoder) throws {
+        try wrappedValue.sorted { $0.key < $1.key }.map { Item(node: $0.key, silence: $0.value.nanoseconds) }
+            .encode(to: encoder)
     }
 }
 
 /// The whole cluster as one node sees it: its own report, and those of the members that it hears from.
-package struct ClusterView: Hashable, Sendable {
+package struct ClusterView: Hashable, Codable, Sendable {
     package var own: MemberReport
     package var others: [MemberReport]
 
@@ -175,21 +109,18 @@ package struct ClusterView: Hashable, Sendable {
             .max { $0.status.term < $1.status.term }
     }
 
-    package func encode() -> [UInt8] {
-        var writer = ByteWriter()
-        for report in [own] + others { writer.writeBlock(report.encode()) }
-        return writer.bytes
-    }
-
-    package init(decoding bytes: [UInt8]) throws {
-        self = try bytes.withUnsafeBytes { bytes in
-            var reader = ByteReader(bytes)
-            func next() throws -> MemberReport {
-                try MemberReport(decoding: try reader.readRaw(Int(try reader.read(UInt32.self))))
-            }
-            var view = ClusterView(own: try next(), others: [])
-            while reader.remaining > 0 { view.others.append(try next()) }
-            return view
+    /// Compares the node's own digest at an entry with those of the others (rule C16).
+    /// - Returns: Nil while the result depends on a digest that is still to come, and if too few states are known.
+    package func verdict(at index: LogIndex) -> DigestVerdict? {
+        let membership = own.status.membership
+        var digests: [NodeID: StateDigest] = [:]
+        for report in reports where report.status.cluster == own.status.cluster {
+            let node = report.status.node
+            if ![nil, .witness].contains(membership.kind(of: node)) { digests[node] = report.digest(at: index) }
         }
+        let verdict = StateComparison(index: index, membership: membership, digests: digests).verdict(
+            on: own.status.node)
+        let isAwaited = digests.values.contains { if case .pending = $0 { true } else { false } }
+        return verdict == .undecided && isAwaited ? nil : verdict
     }
 }

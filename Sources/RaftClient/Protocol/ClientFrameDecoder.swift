@@ -125,47 +125,17 @@ package struct ClientFrameDecoder {
             let stream: UInt64 = try reader.read()
             request = .streamProgress(stream == 0 ? nil : stream)
         case ClientProtocol.Kind.closeStream: request = .closeStream(try reader.read())
-        case ClientProtocol.Kind.status:
-            request = .status
-        case ClientProtocol.Kind.members:
-            request = .members
-        case ClientProtocol.Kind.cluster: request = .cluster
-        case ClientProtocol.Kind.bootstrap:
-            request = .bootstrap(try founders(&reader))
-        case ClientProtocol.Kind.change:
-            request = try MembershipChangeCodec.decode(&reader)
-        case ClientProtocol.Kind.transfer:
-            let target = NodeID(try reader.read())
-            request = .transfer(to: target.rawValue == 0 ? nil : target)
-        case ClientProtocol.Kind.snapshot: request = .snapshot(compacts: try reader.readBool())
-        case ClientProtocol.Kind.backup: request = .backup(ReadConsistency(rawValue: try reader.read()))
+        case ClientProtocol.Kind.call:
+            let name = try reader.readString()
+            request = .call(EncodedCall(name: name, body: [UInt8](try reader.readRaw(reader.remaining))))
         case ClientProtocol.Kind.backupChunk:
-            let snapshot = try reader.readSnapshotID()
-            let offset: UInt64 = try reader.read()
-            request = .backupChunk(snapshot, offset: offset, count: try reader.read())
-        case ClientProtocol.Kind.metrics:
-            request = .metrics(ClientRequest.MetricsFormat(rawValue: try reader.read()))
+            let backup = BackupID(node: NodeID(try reader.read()), number: try reader.read())
+            request = .backupChunk(backup, offset: try reader.read(), count: try reader.read())
         case ClientProtocol.Kind.openSession: request = .openSession
         case ClientProtocol.Kind.proposeInSession:
             let call = try SessionCodec.call(&reader)
             request = .proposeInSession([UInt8](try reader.readRaw(reader.remaining)), call)
         case ClientProtocol.Kind.closeSession: request = .closeSession(try SessionCodec.session(&reader))
-        case ClientProtocol.Kind.verify: request = .verify
-        case ClientProtocol.Kind.switchLibrary:
-            var library: String?
-            if try reader.readBool() {
-                library = String(validating: try reader.readRaw(reader.remaining), as: UTF8.self)
-                guard library != nil else { throw WireError.notUTF8(reader.offset) }
-            }
-            request = .switchLibrary(library)
-        case ClientProtocol.Kind.digest: request = .digest(try DigestRequest(from: &reader))
-        case ClientProtocol.Kind.traceLevel:
-            let level: UInt8 = try reader.read()
-            guard level == 255 || TraceLevel(rawValue: level) != nil else {
-                throw WireError.outOfBounds(reader.offset - 1)
-            }
-            request = .traceLevel(TraceLevel(rawValue: level), module: try reader.readString())
-        case ClientProtocol.Kind.recording: request = .recording(from: try reader.read())
         case ClientProtocol.Kind.translate:
             guard let translation = ClientRequest.Translation(rawValue: try reader.read()) else {
                 throw WireError.outOfBounds(reader.offset - 1)
@@ -184,17 +154,6 @@ package struct ClientFrameDecoder {
         return ReadConsistency(rawValue: kind, atMost: kind == ReadConsistency.bounded ? try reader.read() : 0)
     }
 
-    private static func founders(_ reader: inout ByteReader) throws(WireError) -> [ClientRequest.Founder] {
-        let count = Int(try reader.read(UInt16.self))
-        guard count <= ClientProtocol.maximumMembers else { throw .tooLong(reader.offset - 2) }
-        var founders: [ClientRequest.Founder] = []
-        for _ in 0..<count {
-            founders.append(
-                ClientRequest.Founder(id: NodeID(try reader.read()), addresses: try reader.readAddresses()))
-        }
-        return founders
-    }
-
     private static func serverMessage(_ kind: UInt8, _ reader: inout ByteReader) throws -> ServerMessage {
         switch kind {
         case ClientProtocol.Kind.serverHello: return .hello(try ServerHello.decode(&reader))
@@ -211,31 +170,11 @@ package struct ClientFrameDecoder {
             response = .output([UInt8](try reader.readRaw(reader.remaining)), index)
         case ClientProtocol.Kind.error:
             response = .error(try error(&reader))
-        case ClientProtocol.Kind.nodeStatus:
-            response = .status(try RaftStatus(from: &reader))
-        case ClientProtocol.Kind.membership: response = .members(try membership(&reader))
-        case ClientProtocol.Kind.verifying:
-            response = .verifying(LogIndex(try reader.readBounded()), try membership(&reader))
-        case ClientProtocol.Kind.stateDigest: response = .digest(try StateDigest(from: &reader))
-        case ClientProtocol.Kind.snapshotTaken:
-            let id = try reader.readSnapshotID()
-            response = .snapshotTaken(id, purged: LogIndex(try reader.readBounded()))
-        case ClientProtocol.Kind.backupOffer:
-            response = .backup(try BackupOffer.decode(&reader))
+        case ClientProtocol.Kind.reply: response = .reply([UInt8](try reader.readRaw(reader.remaining)))
         case ClientProtocol.Kind.sessionOpened:
             response = .session(try SessionCodec.opened(&reader))
-        case ClientProtocol.Kind.traceLevels:
-            response = .traceLevels(try TraceLevels.decode(&reader))
-        case ClientProtocol.Kind.recordingPart:
-            let next: UInt64 = try reader.read()
-            response = .recording(
-                RecordingPart(next: next == 0 ? nil : next, bytes: [UInt8](try reader.readRaw(reader.remaining))))
         case ClientProtocol.Kind.time: response = .time(try reader.read())
         case ClientProtocol.Kind.streamPart: response = .streamPart(try RemoteStreamPart.decode(&reader))
-        case ClientProtocol.Kind.leads:
-            response = .leads(NodeID(try reader.read()))
-        case ClientProtocol.Kind.formed:
-            response = .formed(ClusterID(high: try reader.read(), low: try reader.read()))
         default:
             throw WireError.unknownKind(kind)
         }
@@ -243,9 +182,11 @@ package struct ClientFrameDecoder {
         return .response(id, ClientResponse(response))
     }
 
-    private static func membership(_ reader: inout ByteReader) throws -> Membership {
-        let rest = try reader.readRaw(reader.remaining)
-        return rest.isEmpty ? Membership() : try MembershipCodec.decode(rest).membership
+    private static func leader(_ reader: inout ByteReader) throws(WireError) -> LeaderHint? {
+        guard try reader.readBool() else { return nil }
+        var leader = LeaderHint(id: NodeID(try reader.read()))
+        for _ in 0..<(try reader.read(UInt8.self)) { leader.clientAddresses.append(try reader.readString()) }
+        return leader
     }
 
     private static func error(_ reader: inout ByteReader) throws(WireError) -> RaftError {
@@ -257,7 +198,7 @@ package struct ClientFrameDecoder {
         case 2: outcome = .committed
         default: throw .outOfBounds(reader.offset - 1)
         }
-        var error = RaftError(code, try reader.readString(), outcome: outcome, leader: try reader.readLeader())
+        var error = RaftError(code, try reader.readString(), outcome: outcome, leader: try leader(&reader))
         if code == .refused, reader.remaining > 0 {
             guard reader.remaining <= CommandRefused.maximumValueBytes else { throw .tooLong(reader.offset) }
             error.refusalValue = [UInt8](try reader.readRaw(reader.remaining))

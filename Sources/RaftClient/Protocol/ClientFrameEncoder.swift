@@ -24,33 +24,17 @@ package enum ClientFrameEncoder {
             switch request.kind {
             case .propose(let command): (ClientProtocol.Kind.propose, command)
             case .query(let query, _): (ClientProtocol.Kind.query, query)
-            case .status: (ClientProtocol.Kind.status, [])
-            case .members: (ClientProtocol.Kind.members, [])
-            case .cluster: (ClientProtocol.Kind.cluster, [])
-            case .bootstrap(let founders): (ClientProtocol.Kind.bootstrap, encode(founders))
-            case .change(let changes, let expected):
-                (ClientProtocol.Kind.change, MembershipChangeCodec.encode(changes, expected))
-            case .transfer: (ClientProtocol.Kind.transfer, [])
-            case .snapshot: (ClientProtocol.Kind.snapshot, [])
-            case .backup: (ClientProtocol.Kind.backup, [])
-            case .backupChunk(let snapshot, let offset, let count):
-                (ClientProtocol.Kind.backupChunk, encode(snapshot, offset: offset, count: count))
-            case .metrics: (ClientProtocol.Kind.metrics, [])
+            case .call(let call): (ClientProtocol.Kind.call, encode(call))
+            case .backupChunk: (ClientProtocol.Kind.backupChunk, [])
             case .openSession: (ClientProtocol.Kind.openSession, [])
             case .proposeInSession(let command, _): (ClientProtocol.Kind.proposeInSession, command)
             case .closeSession(let session): (ClientProtocol.Kind.closeSession, SessionCodec.encode(session))
-            case .traceLevel(let level, let module): (ClientProtocol.Kind.traceLevel, encode(level, module))
-            case .recording: (ClientProtocol.Kind.recording, [])
             case .translate(let bytes, _): (ClientProtocol.Kind.translate, bytes)
             case .logTime: (ClientProtocol.Kind.logTime, [])
             case .openStream(let query, _): (ClientProtocol.Kind.openStream, query)
             case .nextStreamPart: (ClientProtocol.Kind.nextStreamPart, [])
             case .streamProgress: (ClientProtocol.Kind.streamProgress, [])
             case .closeStream: (ClientProtocol.Kind.closeStream, [])
-            case .verify: (ClientProtocol.Kind.verify, [])
-            case .switchLibrary(let library):
-                (ClientProtocol.Kind.switchLibrary, library.map { [UInt8(1)] + Array($0.utf8) } ?? [0])
-            case .digest(let request): (ClientProtocol.Kind.digest, request.encode())
             case .unsupported(let kind): (kind, [])
             }
         appendFrame(request.trace == nil ? kind : kind | ClientProtocol.traced, bytes: bytes, to: &buffer) { writer in
@@ -62,16 +46,14 @@ package enum ClientFrameEncoder {
                 if consistency.rawValue == ReadConsistency.bounded { writer.write(consistency.atMost) }
             case .nextStreamPart(let stream), .closeStream(let stream): writer.write(stream)
             case .streamProgress(let stream): writer.write(stream ?? 0)
-            case .transfer(let target): writer.write(target?.rawValue ?? 0)
-            case .snapshot(let compacts): writer.write(UInt8(compacts ? 1 : 0))
-            case .backup(let consistency): writer.write(consistency.rawValue)
-            case .metrics(let format): writer.write(format.rawValue)
+            case .backupChunk(let backup, let offset, let count):
+                writer.write(backup.node.rawValue)
+                writer.write(backup.number)
+                writer.write(offset)
+                writer.write(count)
             case .proposeInSession(_, let call): writer.write(SessionCodec.encode(call))
-            case .recording(let first): writer.write(first)
             case .translate(_, let translation): writer.write(translation.rawValue)
-            case .propose, .status, .members, .bootstrap, .change, .backupChunk, .openSession, .closeSession,
-                .traceLevel, .verify, .digest, .cluster, .switchLibrary, .unsupported:
-                break
+            case .propose, .call, .openSession, .closeSession, .unsupported: break
             }
         }
     }
@@ -82,78 +64,23 @@ package enum ClientFrameEncoder {
         case .output(let bytes, let index):
             appendAnswer(ClientProtocol.Kind.output, id: id, bytes: bytes, to: &buffer) { $0.write(index.rawValue) }
         case .error(let error): appendAnswer(ClientProtocol.Kind.error, id: id, bytes: encode(error), to: &buffer)
-        case .status(let status):
-            appendAnswer(ClientProtocol.Kind.nodeStatus, id: id, bytes: status.encode(), to: &buffer)
-        case .members(let members):
-            appendAnswer(ClientProtocol.Kind.membership, id: id, bytes: encode(members), to: &buffer)
-        case .leads(let leader):
-            appendAnswer(ClientProtocol.Kind.leads, id: id, bytes: [], to: &buffer) { $0.write(leader.rawValue) }
-        case .snapshotTaken(let snapshot, let purged):
-            var writer = ByteWriter(capacity: 40)
-            writer.write(snapshot)
-            writer.write(purged.rawValue)
-            appendAnswer(ClientProtocol.Kind.snapshotTaken, id: id, bytes: writer.bytes, to: &buffer)
-        case .backup(let offer):
-            appendAnswer(ClientProtocol.Kind.backupOffer, id: id, bytes: offer.encode(), to: &buffer)
-        case .traceLevels(let levels):
-            appendAnswer(ClientProtocol.Kind.traceLevels, id: id, bytes: levels.encode(), to: &buffer)
-        case .recording(let part):
-            appendAnswer(ClientProtocol.Kind.recordingPart, id: id, bytes: part.bytes, to: &buffer) {
-                $0.write(part.next ?? 0)
-            }
+        case .reply(let body): appendAnswer(ClientProtocol.Kind.reply, id: id, bytes: body, to: &buffer)
         case .time(let nanoseconds):
             appendAnswer(ClientProtocol.Kind.time, id: id, bytes: [], to: &buffer) { $0.write(nanoseconds) }
         case .streamPart(let part):
             appendAnswer(ClientProtocol.Kind.streamPart, id: id, bytes: part.encode(), to: &buffer)
         case .session(let session):
             appendAnswer(ClientProtocol.Kind.sessionOpened, id: id, bytes: SessionCodec.encode(session), to: &buffer)
-        case .verifying(let index, let members):
-            appendAnswer(ClientProtocol.Kind.verifying, id: id, bytes: encode(members), to: &buffer) {
-                $0.write(index.rawValue)
-            }
-        case .digest(let digest):
-            appendAnswer(ClientProtocol.Kind.stateDigest, id: id, bytes: digest.encode(), to: &buffer)
-        case .formed(let cluster):
-            appendAnswer(ClientProtocol.Kind.formed, id: id, bytes: [], to: &buffer) { writer in
-                writer.write(cluster.high)
-                writer.write(cluster.low)
-            }
         }
     }
 
     // MARK: Fields
 
-    private static func encode(_ founders: [ClientRequest.Founder]) -> [UInt8] {
-        var writer = ByteWriter(capacity: 64 * founders.count)
-        let founders = founders.prefix(ClientProtocol.maximumMembers)
-        writer.write(UInt16(founders.count))
-        for founder in founders {
-            writer.write(founder.id.rawValue)
-            writer.writeAddresses(founder.addresses)
-        }
+    private static func encode(_ call: EncodedCall) -> [UInt8] {
+        var writer = ByteWriter(capacity: 32 + call.body.count)
+        writer.writeString(call.name)
+        writer.write(call.body)
         return writer.bytes
-    }
-
-    private static func encode(_ snapshot: SnapshotID, offset: UInt64, count: UInt32) -> [UInt8] {
-        var writer = ByteWriter(capacity: 40)
-        writer.write(snapshot)
-        writer.write(offset)
-        writer.write(count)
-        return writer.bytes
-    }
-
-    private static func encode(_ level: TraceLevel?, _ module: String) -> [UInt8] {
-        var writer = ByteWriter(capacity: 16)
-        writer.write(level?.rawValue ?? 255)
-        writer.writeString(module)
-        return writer.bytes
-    }
-
-    private static func encode(_ members: Membership) -> [UInt8] {
-        // The codec rejects an empty configuration. In this frame it is encoded as no bytes.
-        guard !members.isEmpty else { return [] }
-        return MembershipCodec.encode(
-            ConfigurationPayload(cluster: ClusterID(high: 0, low: 0), membership: members))
     }
 
     private static func encode(_ error: RaftError) -> [UInt8] {
@@ -167,7 +94,13 @@ package enum ClientFrameEncoder {
         writer.write(error.code.rawValue)
         writer.write(outcome)
         writer.writeString(String(error.message.prefix(1000)))
-        writer.write(error.leader)
+        writer.write(UInt8(error.leader == nil ? 0 : 1))
+        if let leader = error.leader {
+            writer.write(leader.id.rawValue)
+            let addresses = leader.clientAddresses.prefix(Int(UInt8.max))
+            writer.write(UInt8(addresses.count))
+            for address in addresses { writer.writeString(address) }
+        }
         if let value = error.refusalValue { writer.write(value) }
         return writer.bytes
     }

@@ -23,8 +23,8 @@ package enum ClientProtocol {
     package static let maximumHandshakeLength = 4096
     /// The smallest valid length field: a checksum and a kind.
     package static let minimumLength = 5
-    /// The maximum number of members in a bootstrap request.
-    package static let maximumMembers = 1024
+    /// The maximum size of the JSON of an `OperatorCall`, in bytes. So each string in it fits a length of 16 bits.
+    package static let maximumCallBytes = 64 << 10
 
     package enum Kind {
         package static let clientHello: UInt8 = 0x01
@@ -32,47 +32,25 @@ package enum ClientProtocol {
         package static let goodbye: UInt8 = 0x03
         package static let propose: UInt8 = 0x10
         package static let query: UInt8 = 0x11
-        package static let status: UInt8 = 0x12
-        package static let members: UInt8 = 0x13
-        package static let bootstrap: UInt8 = 0x14
-        package static let change: UInt8 = 0x15
-        package static let transfer: UInt8 = 0x16
-        package static let snapshot: UInt8 = 0x17
+        package static let call: UInt8 = 0x12
         package static let translate: UInt8 = 0x18
         package static let logTime: UInt8 = 0x19
         package static let openStream: UInt8 = 0x1A
         package static let nextStreamPart: UInt8 = 0x1B
         package static let streamProgress: UInt8 = 0x1C
         package static let closeStream: UInt8 = 0x1D
-        package static let backup: UInt8 = 0x20
         package static let backupChunk: UInt8 = 0x21
-        package static let metrics: UInt8 = 0x24
-        package static let cluster: UInt8 = 0x25
-        package static let verify: UInt8 = 0x28
-        package static let digest: UInt8 = 0x29
-        package static let switchLibrary: UInt8 = 0x2A
         package static let openSession: UInt8 = 0x30
         package static let proposeInSession: UInt8 = 0x31
         package static let closeSession: UInt8 = 0x32
-        package static let traceLevel: UInt8 = 0x38
-        package static let recording: UInt8 = 0x39
         /// The kinds that are reserved for requests, including future ones.
         package static let requests: ClosedRange<UInt8> = 0x10...0x3F
         package static let bytes: UInt8 = 0x40
         package static let error: UInt8 = 0x41
-        package static let nodeStatus: UInt8 = 0x42
-        package static let membership: UInt8 = 0x43
-        package static let formed: UInt8 = 0x44
+        package static let reply: UInt8 = 0x42
         package static let output: UInt8 = 0x45
-        package static let leads: UInt8 = 0x46
-        package static let snapshotTaken: UInt8 = 0x47
         package static let time: UInt8 = 0x48
         package static let streamPart: UInt8 = 0x49
-        package static let backupOffer: UInt8 = 0x50
-        package static let verifying: UInt8 = 0x58
-        package static let stateDigest: UInt8 = 0x59
         package static let sessionOpened: UInt8 = 0x60
-        package static let traceLevels: UInt8 = 0x68
-        package static let recordingPart: UInt8 = 0x69
     }
 }

@@ -1,5 +1,5 @@
-package import RaftMembership
-package import RaftTracing
+import RaftMembership
+import RaftTracing
 
 extension Raft {
     /// Begins the switch to another ``StoredStateMachine/library``, such as `SQLite 3.45.1` (rule C17).
@@ -14,22 +14,18 @@ extension Raft {
     /// - Throws: `RaftError`: `changeRefused` with the reason, `notLeader`, `halted`, or `unknown`.
     public func cancelLibrarySwitch() async throws(RaftError) { try await changeLibrary(to: nil) }
 
-    private func changeLibrary(to library: String?) async throws(RaftError) {
-        let trace = tracer.currentTrace
-        _ = try await withCheckedContinuation { continuation in
-            switchLibrary(to: library, trace: trace) { continuation.resume(returning: $0) }
-        }.get()
+    /// Begins a switch, or cancels it if `library` is nil.
+    package func changeLibrary(to library: String?) async throws(RaftError) {
+        _ = try await append(.library(library.map { .begin($0) } ?? .cancel))
     }
 
-    /// Begins a switch, or cancels it if `library` is nil.
-    /// - Parameter completion: Gets the index of the entry, when this node has applied it. It must not block.
-    package func switchLibrary(
-        to library: String?, trace: TraceContext?, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
-    ) {
-        let request = SessionRequest.library(library.map { .begin($0) } ?? .cancel)
-        host.mailbox.post(
-            proposal: CallbackProposal<Void>(payload: [], session: request, trace: trace, isRemote: true) {
-                completion($0.map(\.index))
-            })
+    /// Appends an entry without a command on the leader, and returns its index when this node has applied it.
+    func append(_ request: SessionRequest) async throws(RaftError) -> LogIndex {
+        try await withCheckedContinuation { continuation in
+            host.mailbox.post(
+                proposal: CallbackProposal<Void>(payload: [], session: request, trace: callerTrace, isRemote: true) {
+                    continuation.resume(returning: $0.map(\.index))
+                })
+        }.get()
     }
 }

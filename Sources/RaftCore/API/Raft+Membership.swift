@@ -1,5 +1,5 @@
 public import RaftMembership
-package import RaftTracing
+import RaftTracing
 
 extension Raft {
     // MARK: Membership
@@ -7,7 +7,7 @@ extension Raft {
     /// Adds, promotes, demotes and removes members in one change (§6). Returns when the new configuration is committed.
     ///
     /// New voters get the log first. Only the leader takes changes, one at a time. If it loses leadership, the next
-    /// leader finishes a change that was appended. Cancelling the task does not end the call.
+    /// leader finishes a change that was appended. Cancelling the task ends only a change that was not.
     ///
     /// ```swift
     /// try await raft.change([.add(4, addresses: ["unix:counter/4.sock"]), .remove(1)])
@@ -23,23 +23,7 @@ extension Raft {
     public func change(
         _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil
     ) async throws(RaftError) -> LoggedMembership {
-        let trace = tracer.currentTrace
-        return try await withCheckedContinuation { continuation in
-            change(changes, ifMembershipIs: expected, trace: trace) { continuation.resume(returning: $0) }
-        }.get()
-    }
-
-    /// Callback variant of ``change(_:ifMembershipIs:)``. The callback runs on the driver's queue and must not block.
-    /// - Parameter trace: The trace context of the caller.
-    /// - Returns: A function that cancels the change, unless an entry was already appended for it. May be called from
-    ///   any thread.
-    @discardableResult
-    package func change(
-        _ changes: [MembershipChange], ifMembershipIs expected: LogID? = nil, trace: TraceContext? = nil,
-        completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
-    ) -> @Sendable () -> Void {
-        let id = driver.submit(.change(ChangeRequest(changes, expected: expected), trace: trace, completion))
-        return { [host] in host.mailbox.post(.input(.callGivenUp(id))) }
+        try await submitUnlessCancelled { .change(ChangeRequest(changes, expected: expected), trace: callerTrace, $0) }
     }
 
     // MARK: Leadership
@@ -55,15 +39,8 @@ extension Raft {
     @discardableResult
     public func transferLeadership(to target: NodeID? = nil) async throws(RaftError) -> NodeID {
         try await withCheckedContinuation { continuation in
-            transferLeadership(to: target) { continuation.resume(returning: $0) }
+            driver.submit(.transfer(to: target, givesUp: false) { continuation.resume(returning: $0) })
         }.get()
-    }
-
-    /// Callback variant of ``transferLeadership(to:)``. The callback runs on the driver's queue and must not block.
-    package func transferLeadership(
-        to target: NodeID? = nil, completion: @escaping @Sendable (Result<NodeID, RaftError>) -> Void
-    ) {
-        driver.submit(.transfer(to: target, givesUp: false, completion))
     }
 
     /// Tells the cluster that this node will shut down soon, so that no leader hands over to it (rule T3).

@@ -11,11 +11,7 @@ extension Raft {
     /// - Returns: the snapshot, durable.
     /// - Throws: `RaftError` of code `snapshotFailed`.
     @discardableResult
-    public func snapshot() async throws(RaftError) -> Snapshot {
-        try await withCheckedContinuation { continuation in
-            takeSnapshot { continuation.resume(returning: $0.map(\.snapshot)) }
-        }.get()
-    }
+    public func snapshot() async throws(RaftError) -> Snapshot { try await takeSnapshot(compacting: false).snapshot }
 
     /// Takes a snapshot, and removes all entries from the log that it covers.
     ///
@@ -25,19 +21,13 @@ extension Raft {
     /// - Returns: The last entry that was removed from the log.
     /// - Throws: `RaftError` of code `snapshotFailed`.
     @discardableResult
-    public func compact() async throws(RaftError) -> LogIndex {
-        try await withCheckedContinuation { continuation in
-            takeSnapshot(compacting: true) { continuation.resume(returning: $0.map(\.purged)) }
-        }.get()
-    }
+    public func compact() async throws(RaftError) -> LogIndex { try await takeSnapshot(compacting: true).purged }
 
-    /// Callback variant of ``snapshot()`` and ``compact()``. The callback runs on the driver's queue and must not
-    /// block.
-    package func takeSnapshot(
-        compacting: Bool = false,
-        completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
-    ) {
-        driver.submit(.snapshot(compacts: compacting, completion))
+    /// Returns the newest snapshot, and the last entry that was removed from the log.
+    package func takeSnapshot(compacting: Bool) async throws(RaftError) -> (snapshot: Snapshot, purged: LogIndex) {
+        try await withCheckedContinuation { continuation in
+            driver.submit(.snapshot(compacts: compacting) { continuation.resume(returning: $0) })
+        }.get()
     }
 
     /// Opens the body of a snapshot that this node has, for a backup.
@@ -54,12 +44,12 @@ extension Raft {
     }
 
     /// Reports that the body of a snapshot cannot be read, so that the node replaces it (rule D3).
-    package func reportDamage(of snapshot: SnapshotID, _ error: any Error) {
+    func reportDamage(of snapshot: SnapshotID, _ error: any Error) {
         host.mailbox.post(.input(.snapshotDamaged(snapshot, "\(error)")))
     }
 
     /// Creates a queue on which snapshot bodies are read for clients.
-    package func makeSnapshotQueue() -> any SerialQueue { host.environment.makeQueue(for: .snapshot) }
+    func makeSnapshotQueue() -> any SerialQueue { host.environment.makeQueue(for: .snapshot) }
 
     /// The driver's queue, and the time on its clock.
     package var timedQueue: any TimedQueue { host.environment.driverQueue }

@@ -157,10 +157,17 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// - Throws: `RaftError` of code `formation`, with one line that names the node that prevents it.
     @discardableResult
     public func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID {
+        try await submitUnlessCancelled { .bootstrap(members.mapValues { [$0] }, $0) }
+    }
+
+    /// Submits a call to the driver, and tells it when the task is cancelled. The engine decides what that ends.
+    func submitUnlessCancelled<Value: Sendable>(
+        _ call: (@escaping @Sendable (Result<Value, RaftError>) -> Void) -> AdminCall
+    ) async throws(RaftError) -> Value {
         let id = CallID(rawValue: host.mailbox.makeID())
         return try await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                driver.submit(.bootstrap(members.mapValues { [$0] }) { continuation.resume(returning: $0) }, as: id)
+                driver.submit(call { continuation.resume(returning: $0) }, as: id)
                 // The handler of a task that was cancelled before has run already.
                 if Task.isCancelled { host.mailbox.post(.input(.callGivenUp(id))) }
             }
@@ -169,8 +176,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
         }.get()
     }
 
-    /// Callback variant of ``bootstrap(_:)``, with several addresses for each member. The callback runs on the driver's
-    /// queue and must not block.
+    /// Callback variant of ``bootstrap(_:)``, for the simulator, which has no tasks. The callback runs on the
+    /// driver's queue and must not block.
     package func bootstrap(
         _ members: [NodeID: [String]], completion: @escaping @Sendable (Result<ClusterID, RaftError>) -> Void
     ) {
@@ -215,6 +222,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
 
     // MARK: Tracing
 
+    /// The trace of the client's request that this task serves, or else that of the task itself.
+    var callerTrace: TraceContext? { TraceContext.ofRequest.get() ?? tracer.currentTrace }
+
     /// Runs a call of a task within a span, which continues the task's trace.
     ///
     /// - Parameters:
@@ -240,4 +250,9 @@ public final class Raft<Machine: StateMachine>: Sendable {
             throw error
         }
     }
+}
+
+extension TraceContext {
+    /// The trace of the client's request that a task serves.
+    package static let ofRequest = TaskLocal<TraceContext?>(wrappedValue: nil)
 }

@@ -3,19 +3,29 @@ import Synchronization
 
 /// The state of a cluster at one log index, from which the command `restore` can make a new cluster (rule Q1).
 ///
-/// `write(to:)` of the module `RaftService` makes the backup file. The value keeps a snapshot file open, or an old
-/// commit of a state on disk, so release it soon. A node has at most four at a time.
+/// `write(to:)` of the modules `RaftService` and `RaftClient` makes the backup file. The value keeps a snapshot file
+/// open, or an old commit of a state on disk, so release it soon. A node has at most four at a time.
 public struct RaftBackup: Sendable {
     package let snapshot: Snapshot
     package let clusterName: String
     package let node: NodeID
     /// The name of the state machine in the settings of a daemon; empty if unknown.
-    package var machine = ""
+    package var machine: String
     package let body: Body
 
     package enum Body: Sendable {
         case file(BackupBody)
         case copy(StateCopy)
+        /// A function that asks another process for a part of the body.
+        case remote(@Sendable (_ offset: UInt64, _ count: Int) async throws -> [UInt8])
+    }
+
+    package init(snapshot: Snapshot, clusterName: String, node: NodeID, machine: String = "", body: Body) {
+        self.snapshot = snapshot
+        self.clusterName = clusterName
+        self.node = node
+        self.machine = machine
+        self.body = body
     }
 
     /// The last log index that the backup contains.
@@ -30,9 +40,16 @@ extension Raft {
     /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as ``query(_:_:)`` does; `snapshotFailed`; `overloaded` if four backups are open.
     public func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup {
-        try await withCheckedContinuation { continuation in
-            read(guarantee, trace: nil) { continuation.resume(returning: $0.map { _ in }) }
-        }.get()
+        // A deposed leader that does not know it yet may lack acknowledged writes (rule R1), and a node that has not
+        // caught up may have nothing (rule R8).
+        do throws(RaftError) {
+            try await withCheckedContinuation { continuation in
+                read(guarantee, trace: nil) { continuation.resume(returning: $0.map { _ in }) }
+            }.get()
+        } catch {
+            // The snapshot fails too on a witness and after a halt, and its error says more.
+            guard guarantee == .stale, [.notLeader, .halted].contains(error.code) else { throw error }
+        }
         if isStored {
             let copy = try await withCheckedContinuation { continuation in
                 copyState { continuation.resume(returning: $0) }
@@ -43,9 +60,8 @@ extension Raft {
         let place = try BackupPlace(in: openBackups)
         var attempts = 3
         while true {
-            let snapshot = try await withCheckedContinuation { continuation in
-                takeSnapshot { continuation.resume(returning: $0.map(\.snapshot)) }
-            }.get()
+            let snapshot = try await snapshot()
+            guard !snapshot.isWithoutBody else { throw .noStateToBackUp(host.node, leader: await status().leader) }
             let body = BackupBody(of: snapshot.id, in: self, place: place)
             do {
                 try await body.use { _ in }

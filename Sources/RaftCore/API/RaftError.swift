@@ -172,7 +172,7 @@ extension RaftError {
 }
 
 /// The id and the client addresses of a leader.
-public struct LeaderHint: Hashable, Sendable {
+public struct LeaderHint: Hashable, Codable, Sendable {
     /// The id of the leader.
     public var id: NodeID
     /// The addresses for clients; empty if the leader has none.

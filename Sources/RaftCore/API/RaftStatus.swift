@@ -1,7 +1,7 @@
 public import RaftMembership
 
 /// The state of a node at one moment (rule W5).
-public struct RaftStatus: Hashable, Sendable {
+public struct RaftStatus: Hashable, Codable, Sendable {
     /// The node in its present incarnation.
     public var member: Member
     /// The node's id.
@@ -99,7 +99,7 @@ extension RaftStatus {
     }
 
     /// Another member as the leader sees it.
-    public struct Peer: Hashable, Sendable {
+    public struct Peer: Hashable, Codable, Sendable {
         public var id: NodeID
         /// The highest log index known to be durable there.
         public var matchIndex: LogIndex
@@ -134,7 +134,7 @@ extension RaftStatus {
     }
 
     /// The position of a state machine that has halted.
-    public struct Halt: Hashable, Sendable {
+    public struct Halt: Hashable, Codable, Sendable {
         /// The index of the first entry that the state machine has not applied.
         public var index: LogIndex
         /// The reason, in one line.
@@ -144,7 +144,7 @@ extension RaftStatus {
         package var cause: Cause
 
         /// The kind of a halt, from which the advice for operators follows.
-        package enum Cause: UInt8, Sendable {
+        package enum Cause: String, Codable, Sendable {
             /// The disk, a snapshot, a commit, or a version of the state machine.
             case other
             /// The state machine has failed at the command of the entry, or the process has crashed there.
@@ -162,7 +162,7 @@ extension RaftStatus {
     }
 
     /// The progress of a snapshot that is being sent.
-    public struct Transfer: Hashable, Sendable {
+    public struct Transfer: Hashable, Codable, Sendable {
         /// The last index that the snapshot covers.
         public var index: LogIndex
         /// The size of the snapshot.
@@ -178,7 +178,7 @@ extension RaftStatus {
     }
 
     /// The number of items that wait within a node. Each queue is bounded.
-    public struct Queues: Hashable, Sendable {
+    public struct Queues: Hashable, Codable, Sendable {
         /// Calls, reports and messages of peers that were not processed yet.
         public var inbox: Int
         /// Reads that wait for a quorum or the leader.
@@ -197,7 +197,7 @@ extension RaftStatus {
     }
 
     /// Measurements of one kind since the node's start. Subtract two values to get what was measured in between.
-    public struct Latency: Hashable, Sendable {
+    public struct Latency: Hashable, Codable, Sendable {
         /// The number of measurements.
         public var count: UInt64
         public var total: Duration
@@ -226,7 +226,7 @@ extension RaftStatus {
     ///
     /// Measured between turns of the node: work that begins and ends in one turn, as in a cluster of one node in
     /// memory, counts as zero.
-    public struct Latencies: Hashable, Sendable {
+    public struct Latencies: Hashable, Codable, Sendable {
         /// From the request of a write until it is durable. Nothing is measured where storage commits at once.
         public var write: Latency
         /// From the append of a proposal on the leader until it is committed (§5.3).
@@ -292,5 +292,28 @@ extension Membership {
         if !learners.isEmpty { text += ", learners \(list(learners))" }
         if machineVersion > 1 { text += ", state machine version \(machineVersion)" }
         return text
+    }
+}
+
+// The synthesized code of this file uses these overloads, so a duration is coded as nanoseconds. The standard form has
+// 128 bits, which other languages do not expect, and with which a peer could cause an overflow.
+
+extension KeyedEncodingContainer {
+    fileprivate mutating func encode(_ duration: Duration, forKey key: Key) throws {
+        try encode(duration.nanoseconds, forKey: key)
+    }
+
+    fileprivate mutating func encodeIfPresent(_ duration: Duration?, forKey key: Key) throws {
+        try encodeIfPresent(duration?.nanoseconds, forKey: key)
+    }
+}
+
+extension KeyedDecodingContainer {
+    fileprivate func decode(_: Duration.Type, forKey key: Key) throws -> Duration {
+        .nanoseconds(try decode(UInt64.self, forKey: key))
+    }
+
+    fileprivate func decodeIfPresent(_: Duration.Type, forKey key: Key) throws -> Duration? {
+        try decodeIfPresent(UInt64.self, forKey: key).map { $0 == .max ? RaftStatus.endlessLease : .nanoseconds($0) }
     }
 }

@@ -1,40 +1,34 @@
 package import RaftMembership
-package import RaftTracing
 
-// The calls of a server whose client compares the states of the members (rule C16). Completions must not block.
+// The calls with which members compare their states (rule C16).
 extension Raft {
     /// The latest refusals of the state machine, which members compare without a client (rule C7).
     package var refusals: RefusalHistory { driver.applyQueue.refusals }
 
     /// Appends the entry at which every member computes a digest of its state. Only the leader does this.
-    /// - Parameter completion: Gets the index of the entry, when this node has applied it.
-    package func requestDigests(
-        trace: TraceContext? = nil, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
-    ) {
-        host.mailbox.post(
-            proposal: CallbackProposal<Void>(payload: [], session: .digest, trace: trace, isRemote: true) {
-                completion($0.map(\.index))
-            })
-    }
+    /// - Returns: The index of the entry, when this node has applied it.
+    package func requestDigests() async throws(RaftError) -> LogIndex { try await append(.digest) }
 
-    /// Passes this node's digest at such an entry to `completion`, or the reason why it has none.
-    /// - Parameter verdict: The result of the comparison, once the client has all digests.
-    package func digest(
-        at index: LogIndex, verdict: DigestVerdict? = nil, completion: @escaping @Sendable (StateDigest) -> Void
-    ) {
-        let digests = driver.applyQueue.digests
-        if let verdict { digests.record(verdict, at: index) }
-        if verdict == .agrees, case .value? = digests.digest(at: index) { refusals.confirm(through: index) }
-        // The status comes first: a digest is begun before its entry counts as applied.
-        status { completion(digests.digest(at: index) ?? $0.reasonForNoDigest(at: index)) }
+    /// The latest digests of this node, oldest first. A digest is here before its entry counts as applied.
+    package var digests: [IndexedDigest] { driver.applyQueue.digests.latest }
+
+    /// Records the result of comparing this node's digest at an entry with those of the other members.
+    package func record(_ verdict: DigestVerdict, at index: LogIndex) {
+        guard driver.applyQueue.digests.record(verdict, at: index), verdict == .agrees else { return }
+        refusals.confirm(through: index)
     }
 }
 
 extension RaftStatus {
-    fileprivate func reasonForNoDigest(at index: LogIndex) -> StateDigest {
-        if let failure { return .missing("it stopped after an error: \(failure)") }
-        if let halt, halt.index <= index { return .missing("its state machine has halted before entry \(halt.index)") }
-        guard appliedIndex >= index else { return .pending("it has applied only the entries up to \(appliedIndex)") }
-        return .missing("it has skipped the entry with a snapshot, was restarted, or has forgotten the digest")
+    /// Returns the reason why the node of this status has no digest at an entry.
+    package func reasonForNoDigest(at index: LogIndex) -> StateDigest {
+        if let failure { return .missing(reason: "it stopped after an error: \(failure)") }
+        if let halt, halt.index <= index {
+            return .missing(reason: "its state machine has halted before entry \(halt.index)")
+        }
+        guard appliedIndex >= index else {
+            return .pending(reason: "it has applied only the entries up to \(appliedIndex)")
+        }
+        return .missing(reason: "it has skipped the entry with a snapshot, was restarted, or has forgotten the digest")
     }
 }

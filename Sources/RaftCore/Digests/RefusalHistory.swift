@@ -4,7 +4,7 @@ import RaftTracing
 import Synchronization
 
 /// The entries whose commands a state machine has refused, within a range of the log.
-package struct RefusedEntries: Hashable, Sendable {
+package struct RefusedEntries: Hashable, Codable, Sendable {
     /// The entry before the range.
     package var after = LogIndex.zero
     /// The last entry of the range. The range is empty unless this is later than `after`.
@@ -15,7 +15,7 @@ package struct RefusedEntries: Hashable, Sendable {
 }
 
 /// An entry whose command one member has refused, and another one has applied.
-package struct RefusalDifference: Hashable, Sendable {
+package struct RefusalDifference: Hashable, Codable, Sendable {
     package let index: LogIndex
     package let refusedBy: NodeID
     package let appliedBy: NodeID

@@ -1,24 +1,30 @@
-import RaftMembership
+package import RaftMembership
 import RaftTracing
 import Synchronization
 
 /// One member's digest of its state at one entry.
-package enum StateDigest: Hashable, Sendable {
-    case value(UInt64)
-    /// The member has no digest yet, for this reason.
-    case pending(String)
-    /// The member will never have this digest, for this reason.
-    case missing(String)
+package enum StateDigest: Hashable, Codable, Sendable {
+    case value(hash: UInt64)
+    /// The member has no digest yet.
+    case pending(reason: String)
+    /// The member will never have this digest.
+    case missing(reason: String)
+}
+
+/// A digest, and the entry at which it is computed.
+package struct IndexedDigest: Hashable, Codable, Sendable {
+    package var index: LogIndex
+    package var digest: StateDigest
 }
 
 /// The result of a comparison of digests, for one member.
-package enum DigestVerdict: UInt8, Hashable, Sendable {
+package enum DigestVerdict: Hashable, Sendable {
     /// The member has the digest of the majority.
-    case agrees = 1
+    case agrees
     /// The majority has another digest.
-    case differs = 2
+    case differs
     /// The digests differ, and none has a majority.
-    case undecided = 3
+    case undecided
 }
 
 /// Computes the digests of this node's state in the background, and keeps the last ones (rule C16).
@@ -33,7 +39,7 @@ final class StateDigests: Sendable {
     }
 
     private struct State {
-        var results: [(index: LogIndex, digest: StateDigest)] = []
+        var results: [IndexedDigest] = []
         var waiting: Work?
         var queue: (any SerialQueue)?
         var isStopped = false
@@ -60,6 +66,9 @@ final class StateDigests: Sendable {
         self.makeQueue = makeQueue
     }
 
+    /// The results that are kept, oldest first.
+    var latest: [IndexedDigest] { state.withLock { $0.results } }
+
     /// Returns the digest at an entry; nil if it was never begun, or is forgotten.
     func digest(at index: LogIndex) -> StateDigest? {
         state.withLock { $0.results.first { $0.index == index }?.digest }
@@ -70,20 +79,22 @@ final class StateDigests: Sendable {
     func begin(at entry: LogID, version: Int, of snapshot: () throws -> (any SnapshotView)?) {
         // An entry of a later term has replaced one that the log had at the start.
         guard entry.index > lastAtStart.index || entry.term > lastAtStart.term else { return }
-        var digest = StateDigest.missing("its state machine does not support snapshots")
+        var digest = StateDigest.missing(reason: "its state machine does not support snapshots")
         var work: Work?
         do {
             work = try snapshot().map { Work(index: entry.index, view: $0, version: version) }
-            if work != nil { digest = .pending("it is still computing its digest") }
+            if work != nil { digest = .pending(reason: "it is still computing its digest") }
         } catch {
             digest = Self.failure(error)
         }
         state.withLock { state in
-            state.results = state.results.suffix(Self.limit - 1) + [(entry.index, digest)]
+            state.results = state.results.suffix(Self.limit - 1) + [IndexedDigest(index: entry.index, digest: digest)]
             guard work != nil, !state.isStopped else { return }
             // The view that has waited is released outside the lock.
             swap(&work, &state.waiting)
-            if let work { return state.update(work.index, to: .missing("a later comparison has replaced this one")) }
+            if let work {
+                return state.update(work.index, to: .missing(reason: "a later comparison has replaced this one"))
+            }
             state.queue = state.queue ?? makeQueue()
             state.queue?.schedule(ClosureJob { self.computeNext() })
         }
@@ -100,7 +111,7 @@ final class StateDigests: Sendable {
         do {
             try work.view.writeForDigest(to: sink)
             try sink.flush()
-            digest = .value(hash.value)
+            digest = .value(hash: hash.value)
         } catch {
             digest = Self.failure(error)
         }
@@ -108,7 +119,7 @@ final class StateDigests: Sendable {
     }
 
     private static func failure(_ error: any Error) -> StateDigest {
-        .missing("its state could not be read: \("\(error)".prefix(500))")
+        .missing(reason: "its state could not be read: \("\(error)".prefix(500))")
     }
 
     /// Cancels the digests, and ends the thread.
@@ -126,18 +137,23 @@ final class StateDigests: Sendable {
     var differs: Bool { state.withLock { $0.verdict.value != .agrees } }
 
     /// Records the result of a comparison. Ignores it unless it is the newest, and concerns a digest of this node.
-    func record(_ verdict: DigestVerdict, at index: LogIndex) {
-        guard case .value? = digest(at: index) else { return }
+    /// - Returns: Whether it was recorded.
+    @discardableResult
+    func record(_ verdict: DigestVerdict, at index: LogIndex) -> Bool {
+        guard case .value? = digest(at: index) else { return false }
         let isNew = state.withLock { state in
-            guard index > state.verdict.index else { return false }
+            // A member that reports late may still make a majority.
+            let decides = index == state.verdict.index && state.verdict.value == .undecided && verdict != .undecided
+            guard index > state.verdict.index || decides else { return false }
             state.verdict = (index, verdict)
             return true
         }
-        guard isNew, verdict != .agrees else { return }
+        guard isNew, verdict != .agrees else { return isNew }
         let others =
             verdict == .differs ? "that of the majority" : "that of another member, and no state has a majority"
         tracer.critical(
             .stateDiffers, "the state of this node at entry \(index) differs from \(others): see raftctl verify",
             fields: [.index(index.rawValue)])
+        return true
     }
 }

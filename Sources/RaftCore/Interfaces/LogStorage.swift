@@ -79,7 +79,7 @@ public struct RecoveredLog: Hashable, Sendable {
 }
 
 /// A membership configuration and its position in the log.
-public struct LoggedMembership: Hashable, Sendable {
+public struct LoggedMembership: Hashable, Codable, Sendable {
     /// The position of the entry that has the configuration.
     public var id: LogID
     /// The configuration.

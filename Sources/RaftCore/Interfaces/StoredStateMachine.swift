@@ -108,7 +108,7 @@ extension StoredStateMachine {
 }
 
 /// A problem that a ``StoredStateMachine`` shows to operators.
-public struct StateMachineProblem: Hashable, Sendable {
+public struct StateMachineProblem: Hashable, Codable, Sendable {
     /// The description of what is wrong, in one line.
     public var message: String
     /// The step that helps, in one line.

@@ -1,4 +1,4 @@
-package import RaftMembership
+import RaftMembership
 import Synchronization
 
 /// A snapshot of a state on disk whose body is in no file, for a backup (rule S11).
@@ -82,7 +82,7 @@ struct CopyRequest: Sendable {
 
 extension Raft {
     /// Makes a copy of what a state on disk has applied. The callback runs on any queue, and must not block.
-    package func copyState(completion: @escaping @Sendable (Result<StateCopy, RaftError>) -> Void) {
+    func copyState(completion: @escaping @Sendable (Result<StateCopy, RaftError>) -> Void) {
         let place: BackupPlace
         do { place = try BackupPlace(in: openBackups) } catch { return completion(.failure(error)) }
         let request = CopyRequest { [self] result in
@@ -103,7 +103,7 @@ extension Raft {
 }
 
 extension RaftError {
-    package static func noStateToBackUp(_ node: NodeID, leader: LeaderHint? = nil) -> RaftError {
+    static func noStateToBackUp(_ node: NodeID, leader: LeaderHint? = nil) -> RaftError {
         RaftError(
             .unconfirmed, "node \(node) is a witness and has no state to back up: ask another node", leader: leader)
     }

@@ -10,7 +10,7 @@ package enum MessageCodec {
     /// Bytes of the largest envelope without the entries, the snapshot or the report that it carries.
     package static let maximumHeadBytes = 160
     /// The size of the largest report in bytes.
-    package static let maximumReportBytes = 64 << 10
+    package static let maximumReportBytes = 256 << 10
     /// The flag in a message's kind that says that a trace context follows.
     private static let traced: UInt8 = 0x80
 

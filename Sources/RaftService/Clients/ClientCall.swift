@@ -17,8 +17,8 @@ final class ClientCall: @unchecked Sendable {
     let places: Int
     /// The share of `ClientLimits.maximumRequestBytes` that the request uses.
     let bytes: Int
-    /// Whether the request needs only the role `read`.
-    let isRead: Bool
+    /// The role that the owner of the client's certificate needs.
+    let role: ClientRole
     private let name: String
     /// The request's number in `ClientTally`.
     private let number: Int
@@ -37,20 +37,25 @@ final class ClientCall: @unchecked Sendable {
         self.connection = connection
         self.id = id
         self.bytes = bytes + request.kind.overhead
-        isRead = request.kind.role == .read
-        relayable = connection.allowsRelay ? request : nil
-        places =
-            switch request.kind {
-            // A report costs the node about a hundred times more than a request for it costs the client.
-            case .status, .members, .metrics, .digest, .cluster: max(1, connection.hub.limits.maximumInFlight / 16)
-            // It may wait for ever, and must not keep other requests out. Each stream has at most one.
-            case .nextStreamPart: 0
-            default: 1 + bytes >> 12
-            }
-        let name = request.name
         let hub = connection.hub
-        self.name = name
-        number = ClientTally.number(of: request.kind)
+        if case .call(var call) = request.kind {
+            // The name comes from the client, so only a known one may go into traces and metrics.
+            let handler = hub.calls.handlers[call.name]
+            call.policy = handler?.policy ?? CallPolicy(role: .read)
+            role = call.policy.role
+            // A report costs the node about a hundred times more than a request for it costs the client.
+            places = max(1 + bytes >> 12, call.policy.cost == .low ? 0 : hub.limits.maximumInFlight / 16)
+            name = handler?.name ?? "unsupported"
+            number = handler?.number ?? ClientTally.number(of: request.kind)
+            relayable = connection.allowsRelay ? ClientRequest(.call(call), trace: request.trace) : nil
+        } else {
+            role = request.kind.role
+            // It may wait for ever, and must not keep other requests out. Each stream has at most one.
+            places = if case .nextStreamPart = request.kind { 0 } else { 1 + bytes >> 12 }
+            name = request.name
+            number = ClientTally.number(of: request.kind)
+            relayable = connection.allowsRelay ? request : nil
+        }
         if hub.tracer.hasSpans, let span = hub.tracer.startSpan(.serve, in: request.trace, [.message(name)]) {
             self.span = span
             trace = span.context
@@ -59,6 +64,8 @@ final class ClientCall: @unchecked Sendable {
             trace = nil
         }
     }
+
+    var isRead: Bool { role == .read }
 
     /// Answers the request. Call it once, on any thread.
     func answer(_ response: ClientResponse.Kind) {
@@ -104,27 +111,9 @@ final class ClientCall: @unchecked Sendable {
         }
         if let giveUp, !isAnswered {
             let bound = NIOLoopBound(giveUp, eventLoop: hub.eventLoop)
-            connection.changes[id] = { bound.value() }
+            connection.cancellations[id] = { bound.value() }
         }
         return true
-    }
-
-    /// Passes on a request that only one member can answer, and its answer back. Call it on the event loop.
-    ///
-    /// This also serves a direct client, which cannot learn the addresses of followers. After an error it asks its
-    /// other endpoints.
-    func relay(_ request: ClientRequest, toMember member: NodeID) {
-        let hub = connection.hub
-        let failure = RaftError(
-            .unconfirmed, "node \(hub.service.node) cannot reach node \(member)", outcome: .rejected)
-        guard let relay = hub.relay, !connection.isFromMember else { return answer(.error(failure)) }
-        hub.tally.relayed()
-        relay.send(request, to: LeaderHint(id: member)) { [self] response in
-            guard case .error(let error) = response, error.code == .notLeader || error.code == .connectionLost else {
-                return answer(response)
-            }
-            answer(.error(failure))
-        }
     }
 
     /// Answers with an error, or with the response that `success` makes of a value.

@@ -22,6 +22,8 @@ final class ClientConnections {
     let slowCommands: SlowCommands
     let tally: ClientTally
     let tracer: RaftTracer
+    let calls: OperatorCalls
+    let traceLevels: TemporaryTraceLevels
     /// Returns why the owner of a certificate may not be a client, or nil.
     let objection: @Sendable (CertifiedIdentity) -> String?
 
@@ -39,8 +41,6 @@ final class ClientConnections {
     /// The share of `ClientLimits.maximumStreamsOfNode` that is in use.
     var streamPlaces = 0
     var openings = SessionOpenings()
-    /// The trace levels before clients changed them, and the timer that restores them.
-    var formerLevels: (levels: [(module: String, level: TraceLevel)], end: Scheduled<Void>)?
     /// The connections whose clients sent a hello and were accepted.
     private var clients: Set<ObjectIdentifier> = []
     /// The connections of operators that were accepted beyond the limit.
@@ -54,8 +54,7 @@ final class ClientConnections {
 
     init(
         service: any ClientService, listener: Listener, limits: ClientLimits, eventLoop: any EventLoop,
-        tracer: RaftTracer,
-        tally: ClientTally = ClientTally(),
+        tracer: RaftTracer, tally: ClientTally = ClientTally(), executor: (any TaskExecutor)? = nil,
         objection: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
     ) {
         self.service = service
@@ -65,6 +64,12 @@ final class ClientConnections {
         self.tracer = tracer
         self.tally = tally
         self.objection = objection
+        traceLevels = TemporaryTraceLevels(of: tracer, on: eventLoop, timeout: limits.traceLevelTimeout)
+        var calls = OperatorCalls(tally: tally, executor: executor)
+        calls.serve(SetTraceLevel.self) { [traceLevels] in try traceLevels.set($0) }
+        calls.serve(ReadRecording.self) { try $0.read(from: tracer) }
+        service.serveCalls(in: &calls)
+        self.calls = calls
         outbox = ReplyOutbox(eventLoop: eventLoop)
         slowCommands = SlowCommands(limit: limits.slowCommandTime)
         turns = ConnectionTurns(on: eventLoop, longestTurn: limits.longestTurn)

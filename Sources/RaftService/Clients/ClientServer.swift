@@ -91,7 +91,7 @@ package final class ClientServer: Sendable {
     }
 
     /// Keeps the current trace levels: levels that clients raised do not return to the former ones.
-    package func keepTraceLevels() { eventLoop.execute { [hub] in hub.value.keepLevels() } }
+    package func keepTraceLevels() { eventLoop.execute { [hub] in hub.value.traceLevels.keep() } }
 
     /// Stops accepting connections, answers pending requests, refuses new ones, and closes all connections after
     /// `ClientLimits.drainTimeout` at the latest. Call it before the node shuts down. Further calls have no effect.

@@ -48,53 +48,9 @@ package protocol ClientService: Sendable {
 
     func status(completion: @escaping @Sendable (RaftStatus) -> Void)
 
-    /// Asks all members for their reports.
-    /// - Parameter completion: Receives nil if the node has stopped.
-    func clusterView(completion: @escaping @Sendable (ClusterView?) -> Void)
+    /// Reads a part of a backup that this node has offered.
+    func backupChunk(of backup: BackupID, at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8]
 
-    /// Collects the node's metrics.
-    /// - Parameter completion: Receives the metrics in the text format of Prometheus.
-    func metrics(completion: @escaping @Sendable ([UInt8]) -> Void)
-
-    func bootstrap(
-        _ members: [NodeID: [String]], completion: @escaping @Sendable (Result<ClusterID, RaftError>) -> Void)
-
-    /// Changes the membership.
-    /// - Returns: A closure that abandons the change when its client has disconnected. It has no effect after the
-    ///   change has ended.
-    func change(
-        _ changes: [MembershipChange], expected: LogID?, trace: TraceContext?,
-        completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
-    ) -> @Sendable () -> Void
-
-    func transferLeadership(
-        to target: NodeID?, completion: @escaping @Sendable (Result<NodeID, RaftError>) -> Void)
-
-    func snapshot(
-        compacting: Bool,
-        completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void)
-
-    /// Begins the switch to a library, or cancels it if that is nil.
-    func switchLibrary(
-        to library: String?, trace: TraceContext?, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
-    )
-
-    /// Has every member compute a digest of its state, at one entry.
-    func requestDigests(
-        trace: TraceContext?,
-        completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void)
-
-    /// Looks up this node's digest at such an entry, and records the result of its comparison, if there is one.
-    func digest(at index: LogIndex, verdict: DigestVerdict?, completion: @escaping @Sendable (StateDigest) -> Void)
-
-    /// Takes a snapshot that can be read as a backup.
-    /// - Parameter isStale: Whether the state that this node has applied is enough. Otherwise the node must be the
-    ///   leader, and the snapshot contains all writes that were acknowledged before.
-    func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void)
-
-    /// Reads a part of a backup.
-    /// - Parameter hasRoom: Called just before the part is read. If there is no room, the call fails as overloaded.
-    func backupChunk(
-        of snapshot: SnapshotID, at offset: UInt64, count: Int, hasRoom: @escaping @Sendable () -> Bool,
-        completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void)
+    /// Adds the calls of operators, with their handlers.
+    func serveCalls(in calls: inout OperatorCalls)
 }

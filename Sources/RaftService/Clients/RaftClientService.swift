@@ -10,8 +10,8 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     /// Proposals and reads. They do not use `raft`, so that those of a daemon run no generic code.
     private let calls: EncodedCalls
     private let json: JSONTranslator?
-    private let bodies: BackupBodies<Machine>
-    private let reports: NodeMetrics
+    private let backups: OfferedBackups<Machine>
+    let reports: NodeMetrics
     private let queries: QueryRunner
     /// The thread that decodes large commands. It does nothing else, so that no command waits for a query.
     private let decoder = WorkerThread(name: "raft-commands")
@@ -21,7 +21,7 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         calls = EncodedCalls(raft)
         self.json = json
         reports = metrics
-        bodies = BackupBodies(raft: raft)
+        backups = OfferedBackups(raft: raft)
         queries = QueryRunner(in: raft.host.environment, longestTurn: raft.options.longestTurn)
     }
 
@@ -97,103 +97,19 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         reports.status.get(completion)
     }
 
-    func clusterView(completion: @escaping @Sendable (ClusterView?) -> Void) { reports.health.survey(completion) }
-
-    func metrics(completion: @escaping @Sendable ([UInt8]) -> Void) {
-        reports.texts.get(completion)
-    }
-
-    func bootstrap(
-        _ members: [NodeID: [String]], completion: @escaping @Sendable (Result<ClusterID, RaftError>) -> Void
-    ) {
-        raft.bootstrap(members, completion: completion)
-    }
-
-    func change(
-        _ changes: [MembershipChange], expected: LogID?, trace: TraceContext?,
-        completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
-    ) -> @Sendable () -> Void {
-        raft.change(changes, ifMembershipIs: expected, trace: trace, completion: completion)
-    }
-
-    func transferLeadership(
-        to target: NodeID?, completion: @escaping @Sendable (Result<NodeID, RaftError>) -> Void
-    ) {
-        raft.transferLeadership(to: target, completion: completion)
-    }
-
-    func snapshot(
-        compacting: Bool,
-        completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
-    ) {
-        raft.takeSnapshot(compacting: compacting, completion: completion)
-    }
-
-    func switchLibrary(
-        to library: String?, trace: TraceContext?, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
-    ) {
-        raft.switchLibrary(to: library, trace: trace, completion: completion)
-    }
-
-    func requestDigests(
-        trace: TraceContext?,
-        completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void
-    ) {
-        raft.requestDigests(trace: trace) { [raft] result in
-            raft.status { status in completion(result.map { ($0, status.membership) }) }
+    /// Takes a backup, and keeps it for its client.
+    /// - Parameter isStale: Whether the state that this node has applied is enough.
+    func offerBackup(isStale: Bool) async throws(RaftError) -> BackupOffer {
+        if !isStale {
+            // The node does not confirm this itself, because a daemon that does not lead is to name the leader.
+            try await withCheckedContinuation { continuation in
+                calls.read(.linearizable, nil, nil) { continuation.resume(returning: $0.map { _ in }) }
+            }.get()
         }
+        return try await backups.offer(of: machineName)
     }
 
-    func digest(at index: LogIndex, verdict: DigestVerdict?, completion: @escaping @Sendable (StateDigest) -> Void) {
-        raft.digest(at: index, verdict: verdict, completion: completion)
-    }
-
-    func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
-        // A deposed leader that does not know it yet may lack acknowledged writes (rule R1), and a node that has not
-        // caught up may have nothing (rule R8).
-        calls.read(isStale ? .stale : .linearizable, nil, nil) { [self] result in
-            switch result {
-            case .success: offer(attempts: 3, completion)
-            // The snapshot fails too on a witness and after a halt, and its error says more.
-            case .failure(let error) where isStale && [.notLeader, .halted].contains(error.code):
-                offer(attempts: 3, completion)
-            case .failure(let error): completion(.failure(error))
-            }
-        }
-    }
-
-    /// Takes a snapshot and opens its body.
-    /// - Parameter attempts: The number of attempts. A newer snapshot may replace one before it is opened.
-    private func offer(attempts: Int, _ completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
-        if raft.isStored { return bodies.openCopy { [self] in completion($0.map(offer(of:))) } }
-        raft.takeSnapshot { [self] result in
-            let snapshot: Snapshot
-            switch result {
-            case .success(let taken): snapshot = taken.snapshot
-            case .failure(let error): return completion(.failure(error))
-            }
-            guard !snapshot.isWithoutBody else {
-                return raft.status { completion(.failure(.noStateToBackUp($0.node, leader: $0.leader))) }
-            }
-            bodies.open(snapshot.id) { [self] opened in
-                switch opened {
-                case .success: completion(.success(offer(of: snapshot)))
-                case .failure(let error) where error.code == .snapshotFailed && attempts > 1:
-                    offer(attempts: attempts - 1, completion)
-                case .failure(let error): completion(.failure(error))
-                }
-            }
-        }
-    }
-
-    private func offer(of snapshot: Snapshot) -> BackupOffer {
-        BackupOffer(snapshot: snapshot, clusterName: raft.host.clusterName, machine: machineName, node: raft.host.node)
-    }
-
-    func backupChunk(
-        of snapshot: SnapshotID, at offset: UInt64, count: Int, hasRoom: @escaping @Sendable () -> Bool,
-        completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void
-    ) {
-        bodies.read(snapshot, at: offset, count: count, hasRoom: hasRoom, completion: completion)
+    func backupChunk(of backup: BackupID, at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8] {
+        try await backups.read(backup, at: offset, count: count)
     }
 }

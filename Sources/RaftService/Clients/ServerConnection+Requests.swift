@@ -13,8 +13,8 @@ extension ServerConnection {
         inFlight += call.places
         if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
-        if let owner, owner.role < request.kind.role {
-            let role = request.kind.role
+        if let owner, owner.role < call.role {
+            let role = call.role
             let message =
                 "this request needs the role \(role), but the certificate of this client belongs to \(owner): use one "
                 + "with the role \(role)"
@@ -88,59 +88,33 @@ extension ServerConnection {
         case .closeStream(let stream):
             streams?.close(stream)
             call.answer(.bytes([]))
-        case .status: hub.service.status { call.answer(.status($0)) }
-        case .members: hub.service.status { call.answer(.members($0.membership)) }
-        case .cluster:
-            hub.service.clusterView { view in
-                guard let view else {
-                    return call.answer(RaftError(.stopped, "this node has stopped: ask another node"))
-                }
-                call.answerIfRoom(view.encode())
+        case .call(let encoded):
+            guard let cancel = hub.calls.start(encoded, for: call) else {
+                return call.answer(unsupported("the call '\(encoded.name.prefix(64))'"))
             }
-        case .bootstrap(let founders):
-            var members: [NodeID: [String]] = [:]
-            for founder in founders where members.updateValue(founder.addresses, forKey: founder.id) != nil {
-                let message = "node \(founder.id) is named twice: name every member once"
-                return call.answer(RaftError(.formation, message))
-            }
-            hub.service.bootstrap(members) { call.answer($0) { .formed($0) } }
-        case .change(let changes, let expected):
-            self.changes[call.id] = hub.service.change(changes, expected: expected, trace: call.trace) {
-                call.answer($0) { .members($0.membership) }
-            }
-        case .transfer(let target): hub.service.transferLeadership(to: target) { call.answer($0) { .leads($0) } }
-        case .snapshot(let compacts):
-            hub.service.snapshot(compacting: compacts) {
-                call.answer($0) { .snapshotTaken($0.snapshot.id, purged: $0.purged) }
-            }
-        case .backup(let consistency):
-            guard consistency == .linearizable || consistency == .stale else {
-                return call.answer(unsupported("consistency \(consistency.rawValue) of a backup"))
-            }
-            hub.service.backup(isStale: consistency == .stale) { call.answer($0) { .backup($0) } }
-        case .backupChunk(let snapshot, let offset, let count):
-            if let holder = hub.relay?.holder(of: snapshot), call.relay(to: LeaderHint(id: holder)) { return }
-            hub.service.backupChunk(
-                of: snapshot, at: offset, count: Int(count), hasRoom: { call.connection.unread.hasRoom }
-            ) {
-                call.answer($0) { call.unread($0) }
-            }
-        case .switchLibrary(let library):
-            hub.service.switchLibrary(to: library, trace: call.trace) { call.answer($0) { .output([], $0) } }
-        case .verify:
-            hub.service.requestDigests(trace: call.trace) { call.answer($0) { .verifying($0.index, $0.membership) } }
-        case .digest(let wanted):
-            guard wanted.node == hub.service.node else { return call.relay(request, toMember: wanted.node) }
-            hub.service.digest(at: wanted.index, verdict: wanted.verdict) { call.answer(.digest($0)) }
-        case .traceLevel(let level, let module): call.answer(hub.setTraceLevel(level, of: module))
-        case .recording(let first): call.answer(hub.recording(from: first))
-        case .metrics(let format):
-            guard format == .prometheus else {
-                return call.answer(unsupported("metrics in format \(format.rawValue)"))
-            }
-            hub.service.metrics { call.answerIfRoom($0) }
+            cancellations[call.id] = cancel
+        case .backupChunk(let backup, let offset, let count):
+            if backup.node != hub.service.node, call.relay(to: LeaderHint(id: backup.node)) { return }
+            readChunk(of: backup, at: offset, count: Int(count), for: call)
         case .translate(let bytes, let translation): hub.service.translate(call.query(bytes), translation)
         case .unsupported(let kind): call.answer(unsupported("requests of kind \(kind)"))
+        }
+    }
+
+    private func readChunk(of backup: BackupID, at offset: UInt64, count: Int, for call: ClientCall) {
+        // A chunk counts as unread before it is read, because a client can ask for thousands at once.
+        guard unread.hasRoom else { return call.answer(.unreadAnswers) }
+        let reserved = min(count, BackupOffer.largestChunk)
+        unread.add(reserved)
+        hub.calls.startTask { [service = hub.service, unread] in
+            let response: ClientResponse.Kind
+            do throws(RaftError) {
+                response = call.unread(try await service.backupChunk(of: backup, at: offset, count: count))
+            } catch {
+                response = .error(error)
+            }
+            unread.release(reserved)
+            call.answer(response)
         }
     }
 
@@ -157,15 +131,14 @@ extension ClientRequest.Kind {
         }
     }
 
-    /// The role that the owner of the client's certificate needs.
+    /// The role that the owner of the client's certificate needs. The policy of a call may ask for less.
     var role: ClientRole {
         switch self {
         // All nodes refuse unsupported requests.
-        case .query, .status, .members, .cluster, .metrics, .translate, .unsupported: .read
+        case .query, .translate, .unsupported: .read
         case .logTime, .openStream, .nextStreamPart, .streamProgress, .closeStream: .read
         case .propose, .openSession, .proposeInSession, .closeSession: .write
-        case .bootstrap, .change, .transfer, .snapshot, .backup, .backupChunk, .traceLevel, .recording: .operate
-        case .verify, .digest, .switchLibrary: .operate
+        case .call, .backupChunk: .operate
         }
     }
 }

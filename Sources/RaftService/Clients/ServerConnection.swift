@@ -54,8 +54,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private var queriesToRelay: Deque<(id: UInt64, start: () -> Void)> = []
     /// Whether requests that need the leader are relayed to it.
     @exclusivity(unchecked) private(set) var allowsRelay = false
-    /// Closures that abandon the unanswered membership changes, by request.
-    @exclusivity(unchecked) var changes: [UInt64: @Sendable () -> Void] = [:]
+    /// The functions that cancel the unanswered calls of operators, by request.
+    @exclusivity(unchecked) var cancellations: [UInt64: @Sendable () -> Void] = [:]
     /// Nil until the client asks for a stream.
     @exclusivity(unchecked) private(set) var streams: ConnectionStreams?
 
@@ -252,7 +252,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         inFlight -= call.places
         hub.countRequest(-call.bytes, isRead: call.isRead)
         if let time = call.slowTime { hub.slowCommands.end(time) }
-        if !changes.isEmpty { changes[call.id] = nil }
+        if !cancellations.isEmpty { cancellations[call.id] = nil }
         if !relayedQueries.isEmpty { relayedQueries.removeAll { $0 == call.id } }
         var response = response
         if case .output(let bytes, _) = response.kind, bytes.count > 1024, !hub.unread.hasRoomForOutputs {
@@ -263,7 +263,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         switch response.kind {
         // These bytes were counted when they were made.
         case .bytes(let bytes): size = bytes.count
-        case .output(let bytes, _):
+        case .output(let bytes, _), .reply(let bytes):
             size = bytes.count
             unread.add(size)
         default:
@@ -429,8 +429,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         outbound = ByteBuffer()
         unread.remove(takenIn)
         takenIn = 0
-        for giveUp in changes.values { giveUp() }
-        changes = [:]
+        for cancel in cancellations.values { cancel() }
+        cancellations = [:]
         unread.close()
         if hasWaitingCommand { hub.slowCommands.drop(of: self) }
         // These calls now fail without being relayed.

@@ -48,6 +48,9 @@ final class UnreadAnswers: Sendable {
         all?.add(count)
     }
 
+    /// Takes back bytes that were added in advance. Unlike `remove`, this is no progress of the client.
+    func release(_ count: Int) { add(-count) }
+
     func remove(_ count: Int) {
         bytes.subtract(count, ordering: .relaxed)
         removals.wrappingAdd(count, ordering: .relaxed)

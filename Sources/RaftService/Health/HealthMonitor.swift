@@ -51,6 +51,8 @@ package final class HealthMonitor: Sendable {
         /// The nodes that get a report after the present look.
         var askers: Set<NodeID> = []
         var isLooking = false
+        /// The last entry at which a majority of the members had the same digest.
+        var lastDecided = LogIndex.zero
         var nextSurvey = Duration.zero
         /// The time at which the observer next gets a view.
         var nextSecond = Duration.zero
@@ -70,6 +72,8 @@ package final class HealthMonitor: Sendable {
     private let silenceLimit: Duration
     private let disk: DiskGauge?
     private let refusals: RefusalHistory
+    private let digests: @Sendable () -> [IndexedDigest]
+    private let recordVerdict: @Sendable (DigestVerdict, LogIndex) -> Void
     private let machineProblems: @Sendable () -> [StateMachineProblem]
     private let programVersion: Int
     private let alarms = AlarmThread(name: "raft-health")
@@ -88,6 +92,8 @@ package final class HealthMonitor: Sendable {
         silenceLimit = max(.seconds(3), raft.options.electionTimeout.upperBound * 2)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
         refusals = raft.refusals
+        digests = { raft.digests }
+        recordVerdict = { raft.record($0, at: $1) }
         machineProblems = raft.machineProblems
         programVersion = raft.programVersion
         raft.receiveReports { [weak self] sender, bytes in
@@ -126,6 +132,13 @@ package final class HealthMonitor: Sendable {
     /// - Parameter completion: Gets a view from after this call, or nil if the node has stopped. It must not block.
     package func survey(_ completion: @escaping Completion) {
         if !post({ $0.callers.append(completion) }) { completion(nil) }
+    }
+
+    /// Returns a view from after this call.
+    func survey() async throws(RaftError) -> ClusterView {
+        let view = await withCheckedContinuation { continuation in survey { continuation.resume(returning: $0) } }
+        guard let view else { throw RaftError(.stopped, "this node has stopped: ask another node") }
+        return view
     }
 
     /// Sets the function that gets a view once a second. It must not block.
@@ -197,7 +210,7 @@ package final class HealthMonitor: Sendable {
     private func receive(_ bytes: [UInt8], from id: NodeID, _ work: inout Work, at now: Duration) {
         // Only the members that were asked have a place, so that others cannot fill the memory.
         guard work.unanswered.removeValue(forKey: id) != nil || work.reports[id] != nil,
-            let report = try? bytes.withUnsafeBytes({ try MemberReport(decoding: $0) }), report.status.node == id
+            let report = try? WireJSON.decode(MemberReport.self, from: bytes), report.status.node == id
         else { return }
         work.reports[id] = (report, now)
     }
@@ -216,7 +229,7 @@ package final class HealthMonitor: Sendable {
         if !work.askers.isEmpty {
             var report = own.forPeers
             report.refusals = refusals.latest(through: status.appliedIndex)
-            send(report.encode(), Array(exchange(&work.askers, with: [])))
+            send(WireJSON.encode(report), Array(exchange(&work.askers, with: [])))
         }
         switch work.phase {
         case .firstLook:
@@ -248,8 +261,18 @@ package final class HealthMonitor: Sendable {
         }
     }
 
+    /// Compares this node's digests with those of the others, until a majority has decided (rule C16).
+    private func compareDigests(in view: ClusterView, _ work: inout Work) {
+        for index in view.own.digests.map(\.index) where index > work.lastDecided {
+            guard let verdict = view.verdict(at: index) else { continue }
+            recordVerdict(verdict, index)
+            if verdict != .undecided { work.lastDecided = index }
+        }
+    }
+
     private func finish(_ view: ClusterView, _ work: inout Work, at now: Duration) {
         work.phase = .idle
+        compareDigests(in: view, &work)
         let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
         for caller in callers { caller(view) }
         if now >= work.nextSecond {
@@ -282,7 +305,10 @@ package final class HealthMonitor: Sendable {
         report.isDiskStalled = vitals.isDiskStalled
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference
-        report.machineProblems = machineProblems()
+        report.machineProblems = machineProblems().prefix(4).map {
+            StateMachineProblem($0.message.shortened, advice: $0.advice.shortened)
+        }
+        report.digests = digests()
         report.programVersion = programVersion
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {
             report.lost[id] = time
@@ -303,9 +329,12 @@ extension MemberReport {
     fileprivate var forPeers: MemberReport {
         var report = self
         if status.role != .leader { report.status.membership = Membership() }
-        if let reason = status.halt?.reason {
-            report.status.halt?.reason = String(decoding: reason.utf8.prefix(1000), as: UTF8.self)
-        }
+        if let reason = status.halt?.reason { report.status.halt?.reason = reason.shortened }
         return report
     }
+}
+
+extension String {
+    /// The first 1,000 bytes, so that a report stays small.
+    fileprivate var shortened: String { String(decoding: utf8.prefix(1000), as: UTF8.self) }
 }

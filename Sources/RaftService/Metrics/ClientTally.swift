@@ -8,31 +8,43 @@ package final class ClientTally: Sendable {
         let value = Atomic<UInt64>(0)
     }
 
-    /// The names of requests in the metrics, by number.
-    private static let requests = [
-        "propose", "query", "status", "members", "bootstrap", "change", "transfer", "snapshot", "backup",
-        "backup_chunk", "session_open", "session_propose", "session_close", "metrics",
-        "trace_level", "recording", "unsupported", "translate", "log_time", "stream_open", "stream_next",
-        "stream_progress", "stream_close", "verify", "digest", "cluster", "switch_library",
+    /// The names of the requests that have frames of their own, by number.
+    private static let frames = [
+        "propose", "query", "backup_chunk", "session_open", "session_propose", "session_close", "translate", "log_time",
+        "stream_open", "stream_next", "stream_progress", "stream_close", "unsupported",
     ]
+    /// The number of names that have counters. It is fixed, so that counting needs no lock.
+    private static let capacity = 128
     private static let outcomes = ["done", "rejected", "unknown", "refused"]
 
     // The pointer never changes, and the atomics live as long as this object, so no lock is needed.
     private nonisolated(unsafe) let answers: UnsafeMutablePointer<Counter>
+    /// The names of those requests, and then of the calls of operators.
+    private let names = Mutex(ClientTally.frames)
     private let open = Atomic<Int>(0)
     private let accepted = Atomic<UInt64>(0)
     private let refused = Atomic<UInt64>(0)
     private let relays = Atomic<UInt64>(0)
 
     package init() {
-        let count = Self.requests.count * Self.outcomes.count
+        let count = Self.capacity * Self.outcomes.count
         answers = .allocate(capacity: count)
         for position in 0..<count { (answers + position).initialize(to: Counter()) }
     }
 
     deinit {
-        answers.deinitialize(count: Self.requests.count * Self.outcomes.count)
+        answers.deinitialize(count: Self.capacity * Self.outcomes.count)
         answers.deallocate()
+    }
+
+    /// Returns the number for the calls of an operator with this name.
+    func addCall(named name: String) -> Int {
+        names.withLock { names in
+            if let known = names.firstIndex(of: name) { return known }
+            precondition(names.count < Self.capacity, "raise the capacity for this number of calls")
+            names.append(name)
+            return names.count - 1
+        }
     }
 
     func connected() {
@@ -47,7 +59,7 @@ package final class ClientTally: Sendable {
     func relayed() { relays.wrappingAdd(1, ordering: .relaxed) }
 
     /// Counts an answer.
-    /// - Parameter number: The request's number, from `number(of:)`.
+    /// - Parameter number: The request's number, from `number(of:)` or `addCall(named:)`.
     func answered(_ number: Int, _ answer: ClientResponse.Kind) {
         let outcome =
             if case .error(let error) = answer {
@@ -66,31 +78,18 @@ package final class ClientTally: Sendable {
         switch request {
         case .propose: 0
         case .query: 1
-        case .status: 2
-        case .members: 3
-        case .bootstrap: 4
-        case .change: 5
-        case .transfer: 6
-        case .snapshot: 7
-        case .backup: 8
-        case .backupChunk: 9
-        case .openSession: 10
-        case .proposeInSession: 11
-        case .closeSession: 12
-        case .metrics: 13
-        case .traceLevel: 14
-        case .recording: 15
-        case .unsupported: 16
-        case .translate: 17
-        case .logTime: 18
-        case .openStream: 19
-        case .nextStreamPart: 20
-        case .streamProgress: 21
-        case .closeStream: 22
-        case .verify: 23
-        case .digest: 24
-        case .cluster: 25
-        case .switchLibrary: 26
+        case .backupChunk: 2
+        case .openSession: 3
+        case .proposeInSession: 4
+        case .closeSession: 5
+        case .translate: 6
+        case .logTime: 7
+        case .openStream: 8
+        case .nextStreamPart: 9
+        case .streamProgress: 10
+        case .closeStream: 11
+        // A call that the node knows has its own number.
+        case .call, .unsupported: 12
         }
     }
 
@@ -99,7 +98,7 @@ package final class ClientTally: Sendable {
         report.add(.clientConnectionsAccepted, accepted.load(ordering: .relaxed))
         report.add(.clientConnectionsRefused, refused.load(ordering: .relaxed))
         report.add(.clientRequestsRelayed, relays.load(ordering: .relaxed))
-        for (number, request) in Self.requests.enumerated() {
+        for (number, request) in names.withLock({ $0 }).enumerated() {
             for (position, outcome) in Self.outcomes.enumerated() {
                 let count = answers[number * Self.outcomes.count + position].value.load(ordering: .relaxed)
                 report.add(.clientRequests, count, labels: request, outcome)

@@ -10,7 +10,7 @@ package final class NodeMetrics: Sendable {
     let clients: ClientTally
     package let reports: SharedReport<RaftMetrics, MetricReport>
     /// The metrics in the text format of Prometheus.
-    let texts: SharedReport<MetricReport, [UInt8]>
+    let texts: SharedReport<MetricReport, String>
     /// The node's status for clients.
     let status: SharedReport<RaftStatus, RaftStatus>
     package let health: HealthMonitor
@@ -35,12 +35,10 @@ package final class NodeMetrics: Sendable {
         self.clients = clients
         self.reports = reports
         texts = SharedReport(
-            on: worker, ask: { reports.get($0) }, make: { Array(PrometheusText.render($0).utf8) })
+            on: worker, ask: { reports.get($0) }, make: { PrometheusText.render($0) })
         status = SharedReport(on: worker, ask: { raft.status(completion: $0) }, make: { $0 })
         health = HealthMonitor(raft)
     }
 
-    package func report() async -> MetricReport {
-        await withCheckedContinuation { continuation in reports.get { continuation.resume(returning: $0) } }
-    }
+    package func report() async -> MetricReport { await reports.get() }
 }

@@ -41,6 +41,11 @@ package final class SharedReport<Source: Sendable, Report: Sendable>: Sendable {
         if isFirst { begin() }
     }
 
+    /// Returns a report with data that was collected after this call.
+    package func get() async -> Report {
+        await withCheckedContinuation { continuation in get { continuation.resume(returning: $0) } }
+    }
+
     private func begin() {
         // Later callers get the next report, because a client must see the effects of its earlier requests.
         let waiting = state.withLock { state in

@@ -43,7 +43,7 @@ struct BootstrapCommand: AsyncParsableCommand {
             }
         }
         let client = try global.client(for: target)
-        let members = Dictionary(uniqueKeysWithValues: member.map { ($0.id, [$0.address]) })
+        let members = Dictionary(uniqueKeysWithValues: member.map { ($0.id, $0.address) })
         let cluster: ClusterID
         do {
             cluster = try await asking(isChange: true) { () async throws(RaftError) in

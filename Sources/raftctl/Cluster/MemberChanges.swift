@@ -19,7 +19,7 @@ enum MemberChange {
         let membership = try await asking(isChange: true) { () async throws(RaftError) in
             // The end of this scope cancels the task, and waits until it has erased its line.
             async let _ = watch(node, global)
-            return try await client.change(changes, ifMembershipIs: expected)
+            return try await client.change(changes, ifMembershipIs: expected).membership
         }
         await client.close()
         switch global.output {
@@ -262,7 +262,7 @@ struct RaiseVersionCommand: AsyncParsableCommand {
         let client = try global.client(standardTimeout: MemberChange.standardTimeout)
         let version = try await asking(isChange: true) { () async throws(RaftError) in
             try await client.change([.raiseVersion], ifMembershipIs: nil)
-        }.machineVersion
+        }.membership.machineVersion
         await client.close()
         switch global.output {
         case .text: try StandardOutput.write("\(version)\n")

@@ -13,7 +13,7 @@ struct MetricsCommand: AsyncParsableCommand {
     func run() async throws {
         let exactly = Array(try global.endpoints().prefix(1))
         let client = try global.client(for: exactly, followsLeader: false)
-        let text = try await asking { () async throws(RaftError) in try await client.metrics() }
+        let text = try await asking { () async throws(RaftError) in try await client.metricsText() }
         await client.close()
         switch global.output {
         case .text: try StandardOutput.write(text)

@@ -36,10 +36,12 @@ struct CompactCommand: AsyncParsableCommand {
 private func takeSnapshot(_ global: GlobalOptions, compacting: Bool) async throws {
     // A snapshot of a large state takes long. The node continues even if the client stops waiting.
     let client = try global.client(standardTimeout: .seconds(60))
-    let (snapshot, purged) = try await asking(isChange: true) { () async throws(RaftError) in
-        try await client.snapshot(compacting: compacting)
+    let taken = try await asking(isChange: true) { () async throws(RaftError) in
+        try await client.takeSnapshot(compacting: compacting)
     }
     await client.close()
+    let snapshot = taken.snapshot
+    let purged = taken.purged
     let checksum = hexadecimal(snapshot.checksum)
     switch global.output {
     case .text:

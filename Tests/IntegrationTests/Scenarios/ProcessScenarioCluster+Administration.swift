@@ -16,7 +16,7 @@ extension ProcessScenarioCluster {
     }
 
     func compact(_ node: NodeID) async throws -> ScenarioOutcome {
-        try await order(of: node) { _ = try await $0.snapshot(compacting: true) }
+        try await order(of: node) { _ = try await $0.compact() }
     }
 
     /// Sends an administrative request.

@@ -1,9 +1,10 @@
-import RaftClient
 import RaftCore
 import RaftMembership
 import RaftDaemon
 import RaftTracing
 import Synchronization
+
+@testable import RaftClient
 
 /// A fake service for a `ClientServer`. It keeps each request until the test answers it, or answers immediately.
 final class FakeService: ClientService {
@@ -15,7 +16,7 @@ final class FakeService: ClientService {
         var queries: [(query: [UInt8], guarantee: ReadGuarantee)] = []
         /// Nil while queries are answered at once.
         var heldQueries: [ClientQuery]?
-        var bootstraps: [[NodeID: [String]]] = []
+        var bootstraps: [[NodeID: String]] = []
         var changes: [(changes: [MembershipChange], expected: LogID?)] = []
         var isHoldingChanges = false
         var changesGivenUp = 0
@@ -36,7 +37,7 @@ final class FakeService: ClientService {
 
     var waiting: [[UInt8]] { state.withLock { $0.proposals.map(\.command) } }
     var queries: [(query: [UInt8], guarantee: ReadGuarantee)] { state.withLock { $0.queries } }
-    var bootstraps: [[NodeID: [String]]] { state.withLock { $0.bootstraps } }
+    var bootstraps: [[NodeID: String]] { state.withLock { $0.bootstraps } }
 
     /// Stops answering membership changes.
     func holdChanges() { state.withLock { $0.isHoldingChanges = true } }
@@ -139,82 +140,47 @@ final class FakeService: ClientService {
 
     func status(completion: @escaping @Sendable (RaftStatus) -> Void) { report { completion(Samples.status) } }
 
-    func clusterView(completion: @escaping @Sendable (ClusterView?) -> Void) { completion(nil) }
-
-    func metrics(completion: @escaping @Sendable ([UInt8]) -> Void) {
-        report { completion(Array("raft_term 3\n".utf8)) }
-    }
-
-    func bootstrap(
-        _ members: [NodeID: [String]], completion: @escaping @Sendable (Result<ClusterID, RaftError>) -> Void
-    ) {
-        state.withLock { $0.bootstraps.append(members) }
-        completion(.success(Samples.cluster))
-    }
-
-    func change(
-        _ changes: [MembershipChange], expected: LogID?, trace: TraceContext?,
-        completion: @escaping @Sendable (Result<LoggedMembership, RaftError>) -> Void
-    ) -> @Sendable () -> Void {
-        let isHeld = state.withLock { state in
-            state.changes.append((changes, expected))
-            return state.isHoldingChanges
-        }
-        let present = Samples.status.membershipID
-        if isHeld {
-            return { [self] in state.withLock { $0.changesGivenUp += 1 } }
-        } else if let expected, expected != present {
-            completion(.failure(RaftError(.changeRefused, "the membership has changed")))
-        } else {
-            completion(.success(LoggedMembership(id: present, membership: Samples.status.membership)))
-        }
-        return {}
-    }
-
-    func transferLeadership(
-        to target: NodeID?, completion: @escaping @Sendable (Result<NodeID, RaftError>) -> Void
-    ) {
-        completion(target.map { .success($0) } ?? .failure(RaftError(.transferFailed, "no member can take over")))
-    }
-
-    func snapshot(
-        compacting: Bool,
-        completion: @escaping @Sendable (Result<(snapshot: Snapshot, purged: LogIndex), RaftError>) -> Void
-    ) {
-        completion(.failure(RaftError(.snapshotFailed, "this service takes no snapshots")))
-    }
-
     var node: NodeID { 1 }
 
-    func switchLibrary(
-        to library: String?, trace: TraceContext?, completion: @escaping @Sendable (Result<LogIndex, RaftError>) -> Void
-    ) {
-        completion(.success(7))
+    func serveCalls(in calls: inout OperatorCalls) {
+        calls.serve(GetStatus.self) { _ in await self.held(Samples.status) }
+        calls.serve(GetMembers.self) { _ in await self.held(Samples.membership) }
+        calls.serve(GetMetrics.self) { _ in await self.held("raft_term 3\n") }
+        calls.serve(ChangeMembership.self) { try await self.change($0) }
+        calls.serve(Bootstrap.self) { call in
+            self.state.withLock { $0.bootstraps.append(call.addresses) }
+            return Samples.cluster
+        }
+        calls.serve(BeginBackup.self) {
+            guard !$0.isStale else { throw RaftError(.snapshotFailed, "this service takes no snapshots") }
+            return Samples.backup
+        }
+        calls.serve(TransferLeadership.self) { $0.node ?? 2 }
+        calls.serve(RequestDigests.self) { _ in .init(index: 7, membership: Samples.membership) }
     }
 
-    func requestDigests(
-        trace: TraceContext?,
-        completion: @escaping @Sendable (Result<(index: LogIndex, membership: Membership), RaftError>) -> Void
-    ) {
-        completion(.success((7, Samples.membership)))
+    private func held<Value: Sendable>(_ value: Value) async -> Value {
+        await withCheckedContinuation { continuation in report { continuation.resume(returning: value) } }
     }
 
-    func digest(at index: LogIndex, verdict: DigestVerdict?, completion: @escaping @Sendable (StateDigest) -> Void) {
-        completion(.value(index.rawValue))
+    private func change(_ call: ChangeMembership) async throws -> LoggedMembership {
+        let isHeld = state.withLock { state in
+            state.changes.append((call.changes, call.expected))
+            return state.isHoldingChanges
+        }
+        if isHeld {
+            // Only cancellation ends this loop.
+            let (never, source) = AsyncStream.makeStream(of: Void.self)
+            for await _ in never {}
+            source.finish()
+            state.withLock { $0.changesGivenUp += 1 }
+        }
+        let present = Samples.status.membershipID
+        guard call.expected ?? present == present else { throw RaftError(.changeRefused, "the membership has changed") }
+        return LoggedMembership(id: present, membership: Samples.status.membership)
     }
 
-    func backup(isStale: Bool, completion: @escaping @Sendable (Result<BackupOffer, RaftError>) -> Void) {
-        completion(
-            isStale ? .failure(RaftError(.snapshotFailed, "this service takes no snapshots")) : .success(Samples.backup)
-        )
-    }
-
-    func backupChunk(
-        of snapshot: SnapshotID, at offset: UInt64, count: Int, hasRoom: @escaping @Sendable () -> Bool,
-        completion: @escaping @Sendable (Result<[UInt8], RaftError>) -> Void
-    ) {
-        guard hasRoom() else { return completion(.failure(RaftError(.overloaded, "too much is unread"))) }
-        let end = min(Int(snapshot.size), Int(offset) + count)
-        completion(.success(Array(Samples.backupBody[Int(offset)..<end])))
+    func backupChunk(of backup: BackupID, at offset: UInt64, count: Int) async throws(RaftError) -> [UInt8] {
+        Array(Samples.backupBody[Int(offset)...].prefix(count))
     }
 }

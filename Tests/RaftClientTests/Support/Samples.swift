@@ -65,11 +65,12 @@ enum Samples {
     static let backupBody = (0..<600_000).map { UInt8(truncatingIfNeeded: $0 * 37) }
 
     static let backup = BackupOffer(
+        id: BackupID(node: 1, number: 0x0102),
         snapshot: Snapshot(
             last: LogID(term: 3, index: 12), cluster: cluster,
             configuration: LoggedMembership(id: LogID(term: 2, index: 9), membership: membership),
             size: UInt64(backupBody.count), checksum: BackupFile.checksum(backupBody)),
-        clusterName: "demo", machine: "keyvalue", node: 1)
+        clusterName: "demo", machine: "keyvalue")
 
     static let session = SessionID(index: 0x0102, nonce: 0x1112_1314_1516_1718)
 
@@ -81,20 +82,7 @@ enum Samples {
         ("propose", .propose([0xAA, 0xBB])),
         ("propose-traced", traced),
         ("query", .query([0xCC], .stale)), ("query-bounded", .query([0xCC], .stale(atMost: .milliseconds(1500)))),
-        ("status-request", .status),
-        ("members-request", .members), ("metrics-request", .metrics),
-        (
-            "change",
-            .change(
-                [
-                    .add(4, addresses: ["unix:4"], as: .learner), .promote(5), .demote(6), .remove(7),
-                    .setVoters([1, 2]), .setAddresses(3, ["unix:3"]),
-                ], ifMembershipIs: LogID(term: 2, index: 9))
-        ),
-        ("change-anything", .change([.remove(7)])),
-        ("transfer", .transferLeadership(to: 3)),
-        ("trace-levels-request", .traceLevels), ("trace-level", .setTraceLevel(.debug, of: "transport")),
-        ("recording-request", .recording(from: 258)),
+        ("call", .call(TransferLeadership(node: 3))),
         ("translate", .translate([0x35], .command)),
         ("log-time", .logTime(.stale(atMost: .seconds(1)))),
         ("stream-open", ClientRequest(.openStream([0xCC], .linearizable))),
@@ -102,19 +90,13 @@ enum Samples {
         ("stream-progress", ClientRequest(.streamProgress(258))),
         ("stream-progress-all", ClientRequest(.streamProgress(nil))),
         ("stream-close", ClientRequest(.closeStream(258))),
-        ("backup-request", .backup()),
-        ("backup-chunk", .backupChunk(of: backup.snapshot.id, at: 262_144, count: 65_536)),
+        ("backup-chunk", .backupChunk(of: backup.id, at: 262_144, count: 65_536)),
         ("open-session", .openSession),
         (
             "propose-in-session",
             .propose([0xAA, 0xBB], as: SessionCall(session: session, serial: 7, lowestUnanswered: 5))
         ),
         ("close-session", .close(session)),
-        ("verify", ClientRequest(.verify)),
-        ("switch-library", ClientRequest(.switchLibrary("SQLite 3.45.1"))),
-        ("switch-library-cancel", ClientRequest(.switchLibrary(nil))),
-        ("digest-request", ClientRequest(.digest(DigestRequest(node: 3, index: 258, verdict: .differs)))),
-        ("bootstrap", .bootstrap([2: ["unix:2"], 1: ["unix:1", "tcp:a:1"]])),
     ]
 
     static let responses: [(name: String, response: ClientResponse)] = [
@@ -130,31 +112,12 @@ enum Samples {
         ("error-unknown", ClientResponse(.error(RaftError(.unknown, "gone")))),
         ("error-refusal", ClientResponse(.error(RaftError(refusal: CommandRefused(Full(free: 2)))))),
         ("error-session", ClientResponse(.error(RaftError(.sessionExpired, "gone")))),
-        (
-            "trace-levels",
-            ClientResponse(
-                .traceLevels(
-                    TraceLevels(
-                        compiledIn: .debug,
-                        modules: [.init(name: "", level: .info), .init(name: "core", level: .critical)])))
-        ),
-        ("trace-levels-none", ClientResponse(.traceLevels(TraceLevels(compiledIn: nil, modules: [])))),
-        ("recording", ClientResponse(.recording(RecordingPart(next: 300, bytes: [1, 2, 3])))),
-        ("recording-end", ClientResponse(.recording(RecordingPart(next: nil, bytes: [4])))),
+        ("reply", .reply(NodeID(3))),
         ("time", ClientResponse(.time(3_000_000_000))),
         ("stream-part", ClientResponse(.streamPart(RemoteStreamPart(stream: 258, answer: [1, 2, 3], next: [0xCD])))),
         ("stream-part-cursor", ClientResponse(.streamPart(RemoteStreamPart(stream: 258, answer: nil, next: [])))),
         ("stream-part-last", ClientResponse(.streamPart(RemoteStreamPart(stream: 258, answer: [], next: nil)))),
         ("session-opened", ClientResponse(.session(OpenedSession(id: session, limits: SessionLimits())))),
-        ("status", ClientResponse(.status(status))),
-        ("members", ClientResponse(.members(membership))),
-        ("leads", ClientResponse(.leads(3))),
-        ("verifying", ClientResponse(.verifying(258, membership))),
-        ("digest", ClientResponse(.digest(.value(0x1122_3344_5566_7788)))),
-        ("digest-pending", ClientResponse(.digest(.pending("soon")))),
-        ("digest-missing", ClientResponse(.digest(.missing("never")))),
-        ("formed", ClientResponse(.formed(cluster))),
-        ("backup", ClientResponse(.backup(backup))),
     ]
 
     static func bytes(_ body: (inout ByteBuffer) -> Void) -> [UInt8] {
@@ -162,4 +125,20 @@ enum Samples {
         body(&buffer)
         return Array(buffer.readableBytesView)
     }
+}
+
+extension ClientRequest {
+    static let status = call(GetStatus())
+    static let members = call(GetMembers())
+    static let metrics = call(GetMetrics())
+
+    static func change(_ changes: [MembershipChange]) -> ClientRequest { call(ChangeMembership(changes)) }
+
+    static func setTraceLevel(_ level: TraceLevel, of module: String? = nil) -> ClientRequest {
+        call(SetTraceLevel(level: level, module: module))
+    }
+}
+
+extension ClientResponse {
+    static func reply(_ value: some Encodable) -> ClientResponse { ClientResponse(.reply(WireJSON.encode(value))) }
 }

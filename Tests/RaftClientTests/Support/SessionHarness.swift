@@ -28,7 +28,7 @@ final class SessionHarness {
         let listener = Listener(limits.listenerOptions(certificates: nil, tracer: tracer, tally: tally), on: loop)
         hub = ClientConnections(
             service: service, listener: listener, limits: limits, eventLoop: loop, tracer: tracer, tally: tally,
-            objection: objection)
+            executor: LoopExecutor(loop), objection: objection)
     }
 
     /// Returns a new connection.
@@ -87,5 +87,19 @@ final class SessionHarness {
             while let message = try decoder.nextFromServer() { messages.append(message) }
         }
         return (messages, writes)
+    }
+}
+
+/// An executor that runs the tasks of calls when the test runs its event loop.
+///
+/// `@unchecked Sendable`: only the test's thread starts and resumes these tasks.
+private final class LoopExecutor: TaskExecutor, @unchecked Sendable {
+    private let loop: EmbeddedEventLoop
+
+    init(_ loop: EmbeddedEventLoop) { self.loop = loop }
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        loop.execute { job.runSynchronously(on: self.asUnownedTaskExecutor()) }
     }
 }

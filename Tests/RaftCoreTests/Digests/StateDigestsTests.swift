@@ -58,16 +58,16 @@ struct StateDigestsTests {
         #expect(digests.digest(at: 1) == nil)
         digests.begin(at: LogID(term: 2, index: 1), version: 1) { View() }
         queue.run()
-        #expect(digests.digest(at: 1) == .value(hash([1])))
+        #expect(digests.digest(at: 1) == .value(hash: hash([1])))
     }
 
     @Test("While a digest is computed only the newest other one waits, and old results are forgotten (C16)")
     func bounds() {
         begin(2, View { _ in for index: LogIndex in [3, 4] { begin(index) } })
         queue.run()
-        #expect(digests.digest(at: 2) == .value(hash([])))
-        #expect(digests.digest(at: 3) == .missing("a later comparison has replaced this one"))
-        #expect(digests.digest(at: 4) == .value(hash([1])))
+        #expect(digests.digest(at: 2) == .value(hash: hash([])))
+        #expect(digests.digest(at: 3) == .missing(reason: "a later comparison has replaced this one"))
+        #expect(digests.digest(at: 4) == .value(hash: hash([1])))
         for offset in 1..<StateDigests.limit { begin(LogIndex(4) + offset) }
         #expect(digests.digest(at: 3) == nil && digests.digest(at: 4) != nil)
     }
@@ -75,7 +75,7 @@ struct StateDigestsTests {
     @Test("A state machine without snapshots has no digest, and says so (C16)")
     func withoutSnapshots() {
         digests.begin(at: LogID(term: 1, index: 2), version: 1) { nil }
-        #expect(digests.digest(at: 2) == .missing("its state machine does not support snapshots"))
+        #expect(digests.digest(at: 2) == .missing(reason: "its state machine does not support snapshots"))
     }
 
     @Test("A shutdown ends a digest at its next piece, and an incomplete digest has no value")
@@ -86,7 +86,7 @@ struct StateDigestsTests {
         }
         begin(2, view)
         queue.run()
-        #expect(digests.digest(at: 2) == .missing("its state could not be read: CancellationError()"))
+        #expect(digests.digest(at: 2) == .missing(reason: "its state could not be read: CancellationError()"))
     }
 
     @Test("A difference is reported once, and only a later agreement ends it (C16)")
@@ -102,6 +102,14 @@ struct StateDigestsTests {
         #expect(digests.differs && events.events(of: .stateDiffers).count == 1)
         digests.record(.agrees, at: 4)
         #expect(!digests.differs)
+    }
+
+    @Test("A majority that becomes known later decides a comparison at the same entry (C16)")
+    func lateMajority() {
+        begin(2)
+        queue.run()
+        #expect(digests.record(.undecided, at: 2) && !digests.record(.undecided, at: 2) && digests.differs)
+        #expect(digests.record(.agrees, at: 2) && !digests.record(.differs, at: 2) && !digests.differs)
     }
 
     @Test("A state on disk is committed at the entry, and its digest has none of the later commands (C16)")
@@ -128,6 +136,6 @@ struct StateDigestsTests {
         var bytes: [UInt8] = []
         let sink = SnapshotSink(pieceSize: 1) { bytes += $0 }
         try sink.encode([5, 6])
-        #expect(digests.digest(at: 3) == .value(hash(bytes)))
+        #expect(digests.digest(at: 3) == .value(hash: hash(bytes)))
     }
 }

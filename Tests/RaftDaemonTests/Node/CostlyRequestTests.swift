@@ -65,15 +65,15 @@ struct CostlyRequestTests {
             let gate = Gate()
             node.raft.timedQueue.schedule(gate)
             gate.waitUntilReached()
-            let texts = AsyncStream.makeStream(of: [UInt8].self)
+            let texts = AsyncStream.makeStream(of: String.self)
             let statuses = AsyncStream.makeStream(of: Bool.self)
             for _ in 0..<500 {
-                service.metrics { texts.continuation.yield($0) }
+                service.reports.texts.get { texts.continuation.yield($0) }
                 service.status { statuses.continuation.yield($0.clusterName == "test") }
             }
             gate.open()
             // Each report has a different uptime.
-            var different: Set<[UInt8]> = []
+            var different: Set<String> = []
             for await text in texts.stream.prefix(500) { different.insert(text) }
             #expect(different.count <= 2)
             for await isRight in statuses.stream.prefix(500) { #expect(isRight) }

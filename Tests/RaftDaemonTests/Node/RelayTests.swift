@@ -91,8 +91,8 @@ struct RelayTests {
             try BackupFileReader(path).verify()
         }
         #expect(try await client.transferLeadership(to: 1) == 1)
-        #expect(try await !client.metrics().contains("\nraft_client_requests_relayed_total 0\n"))
-        #expect(try await client.change([.remove(2)]).members.count == 1)
+        #expect(try await !client.metricsText().contains("\nraft_client_requests_relayed_total 0\n"))
+        #expect(try await client.change([.remove(2)]).membership.members.count == 1)
         await client.close()
         await cluster.shutdown()
     }

@@ -97,7 +97,7 @@ struct LargeDatabase: Sendable {
         var waits = [Double]()
         for spare in processes.spares {
             // Otherwise the node could get the log instead of a copy.
-            try await cluster.withClient { _ = try await $0.snapshot(compacting: true) }
+            try await cluster.withClient { _ = try await $0.compact() }
             try await processes.startSpare(spare)
             let before = try await cluster.insert(clients: Self.writes.clients).measurement
             let during = try await cluster.loaded.measure([Self.writes], seconds: cluster.duration) { _ in

@@ -95,7 +95,8 @@ struct ScenarioRun: Sendable {
 
     /// Takes a snapshot on a node, and removes the entries before it from the node's log.
     private func takeSnapshot(on node: Int) async throws -> SnapshotID {
-        try await client(of: [node], followsLeader: false, timeout: .seconds(600)).snapshot(compacting: true).snapshot
+        try await client(of: [node], followsLeader: false, timeout: .seconds(600))
+            .takeSnapshot(compacting: true).snapshot.id
     }
 
     private func lastIndex(of node: Int) async throws -> LogIndex {

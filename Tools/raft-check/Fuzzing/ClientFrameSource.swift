@@ -23,22 +23,16 @@ struct ClientFrameSource: FrameSource {
     private func kind(using random: inout SeededRandom) throws -> ClientRequest.Kind {
         let session = SessionID(index: LogIndex(.random(in: 1...1000, using: &random)), nonce: 1)
         let consistency = ReadConsistency(rawValue: .random(in: 1...5, using: &random))
-        let last = LogID(term: Term(1), index: LogIndex(1))
         switch Int.random(in: 0...26, using: &random) {
-        case 0: return .status
-        case 1: return .members
-        case 2: return .metrics(.prometheus)
+        case 0, 1, 2, 6, 7, 8, 10, 11, 22, 23: return .call(call(using: &random))
         case 3: return .openSession
         case 4: return .closeSession(session)
         case 5:
             let call = SessionCall(session: session, serial: 1, lowestUnanswered: 1)
             return .proposeInSession(try command(using: &random), call)
-        case 6: return .bootstrap([ClientRequest.Founder(id: 1, addresses: ["unix:/nowhere"])])
-        case 7: return .snapshot(compacts: .random(using: &random))
-        case 8: return .backup(consistency)
-        case 9: return .backupChunk(SnapshotID(last: last, size: 1, checksum: 1), offset: 0, count: .max)
-        case 10: return .traceLevel(nil, module: "")
-        case 11: return .recording(from: 1)
+        case 9:
+            let backup = BackupID(node: NodeID(.random(in: 0...4, using: &random)), number: 1)
+            return .backupChunk(backup, offset: 0, count: .max)
         case 12: return .unsupported(0x3E)
         case 13: return .query(try KeyValueQuery.get(key: key(using: &random)).encoded(), consistency)
         case 14: return .query(try KeyValueQuery.range(RangeRequest(.all)).encoded(), consistency)
@@ -48,13 +42,29 @@ struct ClientFrameSource: FrameSource {
         case 19: return .nextStreamPart(.random(in: 0...4, using: &random))
         case 20: return .streamProgress(.random(using: &random) ? nil : .random(in: 1...4, using: &random))
         case 21: return .closeStream(.random(in: 0...4, using: &random))
-        case 22: return .verify
-        case 23:
-            let verdict = DigestVerdict(rawValue: .random(in: 0...3, using: &random))
-            let node = NodeID(.random(in: 0...4, using: &random))
-            return .digest(DigestRequest(node: node, index: session.index, verdict: verdict))
         default: return .propose(try command(using: &random))
         }
+    }
+
+    /// Returns a call of an operator. A part of its JSON may be a value that is out of range, or of another type.
+    private func call(using random: inout SeededRandom) -> EncodedCall {
+        let calls = [
+            (GetStatus.name, "{}"), (GetMembers.name, "{}"), (GetMetrics.name, "{}"), (GetClusterView.name, "{}"),
+            (RequestDigests.name, "{}"), ("unknown", "{}"),
+            (Bootstrap.name, #"{"members":[{"node":?,"address":"unix:/nowhere"}]}"#),
+            (Bootstrap.name, #"{"members":?}"#), (TakeSnapshot.name, #"{"compacts":?}"#),
+            (BeginBackup.name, #"{"isStale":?}"#), (SetTraceLevel.name, #"{"level":?,"module":?}"#),
+            (ReadRecording.name, #"{"first":?}"#), (SwitchLibrary.name, #"{"library":?}"#),
+            (TransferLeadership.name, #"{"node":?}"#),
+            (ChangeMembership.name, #"{"operations":[{"setVoters":{"nodes":?}}],"expected":{"term":?,"index":?}}"#),
+        ]
+        let values = [
+            "0", "1", "1", "true", "true", "false", "null", "-1", "1e999", "0.5", "[]", "[0,0]", "{}", #""""#,
+            #""\ud800""#, "\(UInt64.max)", "\(UInt64.max)0", "\(UInt64(1) << 62)", String(repeating: "[", count: 9000),
+        ]
+        let (name, template) = calls[Int.random(in: calls.indices, using: &random)]
+        let body = template.map { $0 == "?" ? values[Int.random(in: values.indices, using: &random)] : String($0) }
+        return EncodedCall(name: name, body: Array(body.joined().utf8))
     }
 
     /// Returns one of a few keys, so that the state stays small. The verifying client uses other keys.
@@ -88,12 +98,20 @@ struct ClientFrameSource: FrameSource {
         guard case .request(_, let request) = message else { return .harmless }
         switch request.kind {
         // Clients have the right to change the members and the leader, and to lower the trace level.
-        case .change, .transfer: return .harmful
-        case .traceLevel(let level?, _): return level < .info ? .harmful : .harmless
+        case .call(let call): return Self.isHarmful(call) ? .harmful : .harmless
         case .propose(let command), .proposeInSession(let command, _):
             let command = try? command.withUnsafeBytes { try KeyValueCommand(decoding: $0) }
             return command.map(Self.reachesOtherKeys) == true ? .harmful : .harmless
         default: return .harmless
+        }
+    }
+
+    private static func isHarmful(_ call: EncodedCall) -> Bool {
+        switch call.name {
+        case ChangeMembership.name: (try? call.decode(as: ChangeMembership.self)) != nil
+        case TransferLeadership.name: (try? call.decode(as: TransferLeadership.self)) != nil
+        case SetTraceLevel.name: (try? call.decode(as: SetTraceLevel.self))?.level ?? .info < .info
+        default: false
         }
     }
 

@@ -1,0 +1,92 @@
+package import RaftCore
+public import RaftMembership
+
+/// The result of ``RaftClient/verify(timeout:)``: the digests of the members' states at one entry of the log.
+public struct StateComparison: Hashable, Sendable {
+    /// One member's part in a comparison.
+    public struct Member: Hashable, Sendable {
+        public let id: NodeID
+        /// The digest of its state; nil if it was not compared.
+        public let digest: UInt64?
+        /// The reason why it was not compared; nil if it was.
+        public let reason: String?
+        /// The highest version of the state machine that its program knows, and the library of that state machine, such
+        /// as `version 2 with SQLite 3.40.1`. Nil if it has sent no report.
+        public fileprivate(set) var release: String?
+    }
+
+    /// The entry after which the states were compared.
+    public let index: LogIndex
+    /// The configuration of the cluster.
+    public let membership: Membership
+    /// All members, in the order of `membership`.
+    public let members: [Member]
+
+    package init(index: LogIndex, membership: Membership, digests: [NodeID: StateDigest], reports: [MemberReport] = [])
+    {
+        self.index = index
+        self.membership = membership
+        members = membership.members.map { record in
+            let id = record.member.id
+            var member =
+                switch digests[id] {
+                case .value(let digest): Member(id: id, digest: digest, reason: nil)
+                case .pending(let reason): Member(id: id, digest: nil, reason: "the time is up, and \(reason)")
+                case .missing(let reason): Member(id: id, digest: nil, reason: reason)
+                case nil: Member(id: id, digest: nil, reason: "it is a witness, which has no state")
+                }
+            member.release = reports.first { $0.status.node == id }.map { report in
+                "version \(report.programVersion)" + (report.status.library.map { " with \($0)" } ?? "")
+            }
+            return member
+        }
+    }
+
+    /// The members that were compared, grouped by equal states. More than one group means that states differ.
+    public var groups: [[NodeID]] {
+        var groups: [[Member]] = []
+        for member in members where member.digest != nil {
+            if let position = groups.firstIndex(where: { $0[0].digest == member.digest }) {
+                groups[position].append(member)
+            } else {
+                groups.append([member])
+            }
+        }
+        return groups.map { $0.map(\.id) }
+    }
+
+    /// The group that has more than half of the voters with a state, compared or not; nil if there is none.
+    ///
+    /// Learners do not count, because a new one may only have a copy of the leader's state.
+    public var majority: [NodeID]? {
+        let voters = membership.members.count { !$0.isWitness && membership.isVoter($0.member.id) }
+        return groups.first { group in 2 * group.count { membership.isVoter($0) } > voters }
+    }
+
+    /// The members whose state differs from that of the majority. Empty if there is no majority.
+    public var differing: [NodeID] {
+        guard let majority else { return [] }
+        return members.filter { $0.digest != nil && !majority.contains($0.id) }.map(\.id)
+    }
+
+    /// Whether the members that were compared run different releases. A majority may then be wrong.
+    ///
+    /// Two programs with the same version of the state machine and the same library count as one release.
+    public var hasDifferentReleases: Bool { Set(members.filter { $0.digest != nil }.compactMap(\.release)).count > 1 }
+
+    /// The members that have a state and were not compared.
+    public var missing: [NodeID] {
+        zip(members, membership.members).filter { $0.digest == nil && !$1.isWitness }.map(\.0.id)
+    }
+
+    /// Whether every member with a state was compared, and all states are equal.
+    public var isVerified: Bool { groups.count == 1 && missing.isEmpty }
+
+    /// Returns the result for a member; nil if it was not compared. Too few equal states prove nothing, and end no
+    /// alarm.
+    package func verdict(on node: NodeID) -> DigestVerdict? {
+        guard groups.joined().contains(node) else { return nil }
+        guard let majority else { return groups.count > 1 ? .undecided : nil }
+        return majority.contains(node) ? .agrees : .differs
+    }
+}

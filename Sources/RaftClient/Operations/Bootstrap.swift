@@ -1,0 +1,42 @@
+public import RaftCore
+public import RaftMembership
+
+/// Forms a cluster from exactly these members (rule M9).
+package struct Bootstrap: OperatorCall {
+    package typealias Reply = ClusterID
+    package static let name = "bootstrap"
+    package static let policy = CallPolicy(role: .operate, isChange: true)
+
+    /// An initial member of a cluster, and where its peers reach it.
+    struct Founder: Codable {
+        var node: NodeID
+        var address: String
+    }
+
+    var members: [Founder]
+
+    /// The address of each member.
+    package var addresses: [NodeID: String] { Dictionary(members.map { ($0.node, $0.address) }) { first, _ in first } }
+
+    package func validate() throws(RaftError) {
+        var seen: Set<NodeID> = []
+        for member in members where !seen.insert(member.node).inserted {
+            throw RaftError(.formation, "node \(member.node) is named twice: name every member once")
+        }
+    }
+}
+
+extension Bootstrap {
+    package init(_ addresses: [NodeID: String]) {
+        members = addresses.sorted { $0.key < $1.key }.map { Founder(node: $0.key, address: $0.value) }
+    }
+}
+
+extension RaftClient {
+    /// Forms a cluster from exactly these members (rule M9). Each comes with the address where its peers reach it.
+    /// - Returns: The identity of the new cluster.
+    @discardableResult
+    public func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID {
+        try await call(Bootstrap(members))
+    }
+}

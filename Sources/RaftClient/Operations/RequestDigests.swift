@@ -1,0 +1,101 @@
+public import RaftCore
+package import RaftMembership
+
+/// Has the leader append the entry at which every member computes a digest of its state (rule C16).
+package struct RequestDigests: OperatorCall {
+    package struct Reply: Codable {
+        var index: LogIndex
+        /// The leader's configuration.
+        var membership: Membership
+
+        package init(index: LogIndex, membership: Membership) {
+            self.index = index
+            self.membership = membership
+        }
+    }
+
+    package static let name = "verify"
+    /// The call is repeated, because another entry only costs another digest.
+    package static let policy = CallPolicy(role: .operate, target: .leader)
+}
+
+extension RaftClient {
+    /// Compares the states of all members, to find a state machine that is not deterministic, or a changed database
+    /// (rule C16).
+    ///
+    /// The leader appends one entry. Each member computes a digest of its state there, while it goes on with its work.
+    /// The members get each other's digests too. Within about a second, one whose state differs records
+    /// `raft.state.differs`, and sets the metric `raft_state_differs`. One endpoint is enough, because that node asks
+    /// the others. With TLS the client needs the role *operate*.
+    ///
+    /// - Parameter timeout: The longest wait for members that still apply entries or compute their digests.
+    /// - Throws: `RaftError` if the entry cannot be committed, or `cancelled`. A member that fails is not compared.
+    public func verify(timeout: Duration = .seconds(300)) async throws(RaftError) -> StateComparison {
+        let entry = try await call(RequestDigests())
+        let nodes = entry.membership.members.filter { !$0.isWitness }.map(\.member.id)
+        var collection = DigestCollection(at: entry.index, of: nodes, now: .now)
+        // A member reports at once. One that is down must not use up a timeout that was meant for long calls.
+        let silenceLimit = min(options.timeout, .seconds(5))
+        let deadline = ContinuousClock.now + timeout
+        var pause = Duration.milliseconds(5)
+        while true {
+            do throws(RaftError) {
+                let view = try await perform(.call(GetClusterView(target: .leaderIfKnown)), timeout: silenceLimit) {
+                    $0.reply(to: GetClusterView.self)
+                }
+                collection.add(view, now: .now, silenceLimit: silenceLimit, waitsForLost: options.retries)
+            } catch {
+                collection.giveUp(because: error.message)
+            }
+            guard !collection.isComplete, .now < deadline, (try? await Task.sleep(for: pause)) != nil else { break }
+            pause = min(pause * 2, .milliseconds(500))
+        }
+        guard !Task.isCancelled else { throw RaftError(.cancelled, "the comparison was cancelled") }
+        return StateComparison(
+            index: entry.index, membership: entry.membership, digests: collection.digests,
+            reports: Array(collection.reports.values))
+    }
+}
+
+/// The digests of the members at one entry, collected from one view of the cluster after another.
+private struct DigestCollection {
+    private let index: LogIndex
+    private(set) var digests: [NodeID: StateDigest] = [:]
+    private(set) var reports: [NodeID: MemberReport] = [:]
+    /// The members whose digests may still come, and the time of the last report of each.
+    private var awaited: [NodeID: ContinuousClock.Instant] = [:]
+
+    init(at index: LogIndex, of nodes: [NodeID], now: ContinuousClock.Instant) {
+        self.index = index
+        for node in nodes {
+            digests[node] = .pending(reason: "it has sent no report")
+            awaited[node] = now
+        }
+    }
+
+    var isComplete: Bool { awaited.isEmpty }
+
+    /// - Parameter waitsForLost: Whether a member without a connection gets `silenceLimit` to come back.
+    mutating func add(_ view: ClusterView, now: ContinuousClock.Instant, silenceLimit: Duration, waitsForLost: Bool) {
+        for report in view.reports { reports[report.status.node] = report }
+        for (node, lastReport) in awaited {
+            let isLost = view.own.lost[node] != nil
+            if let digest = view.reports.first(where: { $0.status.node == node })?.digest(at: index) {
+                digests[node] = digest
+                awaited[node] = if case .pending = digest { now } else { nil }
+            } else if now - lastReport >= silenceLimit || isLost && !waitsForLost {
+                let relation = isLost ? "cannot reach" : "gets no report from"
+                giveUp(on: node, because: "node \(view.own.status.node) \(relation) node \(node)")
+            }
+        }
+    }
+
+    mutating func giveUp(because reason: String) {
+        for node in awaited.keys { giveUp(on: node, because: reason) }
+    }
+
+    private mutating func giveUp(on node: NodeID, because reason: String) {
+        digests[node] = .missing(reason: "it has not answered: \(reason)")
+        awaited[node] = nil
+    }
+}

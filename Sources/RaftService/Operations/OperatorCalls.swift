@@ -1,0 +1,79 @@
+package import RaftClient
+import RaftCore
+import RaftPlatform
+import RaftTracing
+
+/// The calls of operators that a node serves, by name.
+///
+/// Each call runs as a task, which is cancelled when its client leaves. The tasks share one thread, so JSON takes no
+/// time from the driver, and a program whose own tasks are busy still answers its operator. A handler must not block.
+package struct OperatorCalls: Sendable {
+    struct Handler: Sendable {
+        let name: String
+        let policy: CallPolicy
+        /// The number of the call in `ClientTally`.
+        let number: Int
+        /// Decodes the call, runs it, and returns the JSON of its reply.
+        fileprivate let run: @Sendable (EncodedCall) async throws(RaftError) -> [UInt8]
+    }
+
+    private(set) var handlers: [String: Handler] = [:]
+    private let executor: any TaskExecutor
+    private let tally: ClientTally
+
+    /// - Parameter executor: The executor of the tasks; nil for a thread of their own.
+    init(tally: ClientTally, executor: (any TaskExecutor)?) {
+        self.tally = tally
+        self.executor = executor ?? ThreadExecutor(name: "raft-calls")
+    }
+
+    /// Adds a call, and the function that answers it.
+    package mutating func serve<Call: OperatorCall>(
+        _: Call.Type, _ answer: @escaping @Sendable (Call) async throws -> Call.Reply
+    ) {
+        precondition(handlers[Call.name] == nil, "two calls have the name \(Call.name)")
+        handlers[Call.name] = Handler(name: Call.name, policy: Call.policy, number: tally.addCall(named: Call.name)) {
+            encoded throws(RaftError) in
+            let call = try encoded.decode(as: Call.self)
+            do { return WireJSON.encode(try await answer(call)) } catch {
+                throw error as? RaftError ?? RaftError(.refused, "\(error)", outcome: .unknown)
+            }
+        }
+    }
+
+    /// Starts the task that answers a call.
+    /// - Returns: A function that cancels the task; nil if this node does not know the call, and has not answered it.
+    func start(_ encoded: EncodedCall, for call: ClientCall) -> (@Sendable () -> Void)? {
+        guard let handler = handlers[encoded.name] else { return nil }
+        let task = startTask {
+            await TraceContext.ofRequest.withValue(call.trace) {
+                do throws(RaftError) {
+                    let reply = try await handler.run(encoded)
+                    if handler.policy.cost == .largeReport, !call.connection.unread.hasRoom { throw .unreadAnswers }
+                    call.answer(.reply(reply))
+                } catch {
+                    call.answer(error)
+                }
+            }
+        }
+        return { task.cancel() }
+    }
+
+    /// Starts a task beside those of the calls.
+    @discardableResult
+    func startTask(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+        Task(executorPreference: executor, operation: body)
+    }
+}
+
+/// An executor that runs tasks on one thread, which ends with it.
+private final class ThreadExecutor: TaskExecutor {
+    private let thread: WorkerThread
+
+    init(name: String) { thread = WorkerThread(name: name) }
+
+    func enqueue(_ job: consuming ExecutorJob) {
+        let job = UnownedJob(job)
+        thread.schedule { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
+    }
+}

@@ -1,0 +1,24 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+
+extension RaftClientService {
+    func serveCalls(in calls: inout OperatorCalls) {
+        calls.serve(GetStatus.self) { _ in await self.reports.status.get() }
+        calls.serve(GetMembers.self) { _ in await self.reports.status.get().membership }
+        calls.serve(GetMetrics.self) { _ in await self.reports.texts.get() }
+        calls.serve(GetClusterView.self) { _ in try await self.reports.health.survey() }
+        calls.serve(Bootstrap.self) { try await self.raft.bootstrap($0.addresses) }
+        calls.serve(ChangeMembership.self) { try await self.raft.change($0.changes, ifMembershipIs: $0.expected) }
+        calls.serve(TransferLeadership.self) { try await self.raft.transferLeadership(to: $0.node) }
+        calls.serve(TakeSnapshot.self) { .init(try await self.raft.takeSnapshot(compacting: $0.compacts)) }
+        calls.serve(BeginBackup.self) { try await self.offerBackup(isStale: $0.isStale) }
+        calls.serve(RequestDigests.self) { _ in
+            .init(index: try await self.raft.requestDigests(), membership: await self.raft.status().membership)
+        }
+        calls.serve(SwitchLibrary.self) {
+            try await self.raft.changeLibrary(to: $0.library)
+            return .init()
+        }
+    }
+}
