@@ -63,8 +63,9 @@ extension RealProcesses {
             try await watched.wait(for: "/readyz", of: survivor, toHave: "503 node \(survivor) knows no leader")
             #expect(await watched.get("/livez", of: survivor) == "200 the node runs")
             try await watched.wait(for: "/cluster.json", of: survivor, toHave: #""level":"unavailable""#)
-            // Only an event ends with its message.
-            let event = "no majority without nodes \(min(old, other)), \(max(old, other))\"}"
+            // Only an event has a time.
+            let nodes = "\(min(old, other)), \(max(old, other))"
+            let event = #"no majority without nodes \#(nodes)","node":null,"severity":"critical","time":"#
             try await watched.wait(for: "/cluster.json", of: survivor, toHave: event)
 
             try watched.cluster.start(old)

@@ -99,7 +99,8 @@ const levelTones = new Map([["healthy", "good"], ["degraded", "warning"], ["unav
 const headline = (tone, title, ...details) => html("div", { class: "headline" },
   icon(tone), html("div", {}, html("h1", { class: "sentence" }, title), details));
 
-function showHealth({ health, members, leader }, isOld) {
+function showHealth({ health }, isOld) {
+  const { members, leader } = health;
   const tone = $("#health").dataset.tone = levelTones.get(health.level) ?? "notice";
   const [title, ...details] = health.headline.split(": ");
   show($("#headline"), headline(tone, isOld ? `last known: ${title}` : title, sentence(details.join(": "))));
@@ -120,17 +121,17 @@ function showHealth({ health, members, leader }, isOld) {
 }
 
 /** Returns the tone and the words for the state of a member. */
-function stateOf({ state, ready, silentMs, snapshot }) {
-  if (ready) return ["good", "ready"];
+function stateOf({ state, silentMs, snapshot }) {
+  if (state === "ready") return ["good", "ready"];
   if (state === "unreachable") return ["critical", `unreachable for ${duration(silentMs)}`];
   if (state === "unknown") return ["notice", "no report"];
-  if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * snapshot.receivedBytes / snapshot.bytes)}%`];
+  if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * snapshot.acknowledgedBytes / snapshot.bytes)}%`];
   const words = state.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`);
   return [["stopped", "halted", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
 }
 
-function showMembers({ members, leader, health }) {
-  const rows = members.map(member => {
+function showMembers({ health }) {
+  const rows = health.members.map(member => {
     // A number stands out if the member has a problem of one of these kinds.
     const number = (label, text, ...kinds) => {
       const problem = health.problems.find(({ node, kind }) => node === member.id && kinds.includes(kind));
@@ -141,13 +142,13 @@ function showMembers({ members, leader, health }) {
     return html("tr", { "data-key": member.id },
       html("td", {},
         html("strong", {}, `Node ${member.id}`), " ", html("code", { class: "muted" }, member.address)),
-      html("td", {}, member.id === leader ? labelled("leader", html("strong", {}, role)) : role),
+      html("td", {}, member.id === health.leader ? labelled("leader", html("strong", {}, role)) : role),
       html("td", {}, labelled(...stateOf(member))),
       number("Term", count(member.term)),
       number("Applied", count(member.appliedIndex)),
       number("Lag", count(member.lag), "lagging"),
-      number("Disk used", bytes(member.disk?.usedBytes)),
-      number("Disk free", bytes(member.disk?.freeBytes), "diskLow", "diskFull"));
+      number("Disk used", bytes(member.usedBytes)),
+      number("Disk free", bytes(member.freeBytes), "diskLow", "diskFull"));
   });
   const none = html("tr", {}, html("td", { class: "muted", colspan: 8 }, "This node knows no members yet."));
   show($("#members"), rows.length > 0 ? rows : none);
@@ -254,7 +255,7 @@ const eventTone = ({ kind, severity }) =>
 /** Draws a lane for each node, and one for the events of the whole cluster if there are any. */
 function showTimeline(cluster) {
   const drawing = $("#timeline"), events = cluster.events.filter(({ time }) => cluster.time - time <= 600e3);
-  const lanes = [...new Set([...cluster.members.map(({ id }) => id), ...events.map(({ node }) => node)])];
+  const lanes = [...new Set([...cluster.health.members.map(({ id }) => id), ...events.map(({ node }) => node)])];
   const y = node => 14 + 27 * lanes.indexOf(node);
   drawing.setAttribute("height", 27 * lanes.length + margin.bottom + 4);
   const axis = timeAxis(cluster, drawing);
@@ -305,7 +306,7 @@ function showConnection({ cluster, failure, receivedAt }) {
   document.body.classList.toggle("old", failure != null);
   $("#lost").hidden = failure == null;
   show($("#lost"), failure != null && headline("critical",
-    html("span", { role: "alert" }, `No data from ${cluster ? `node ${cluster.node}` : "this node"}`),
+    html("span", { role: "alert" }, `No data from ${cluster ? `node ${cluster.id}` : "this node"}`),
     cluster && sentence(`the data below are ${duration(Date.now() - receivedAt)} old, and may be wrong.`),
     sentence(`${failure}. This page tries again; the page of another member may work.`, "muted")));
   show($("#clock"), cluster && `${failure == null ? "Live" : "Last update"} · ${clock(cluster.time)}`);
@@ -324,7 +325,7 @@ function render() {
   if (!cluster) return;
   $("main").hidden = false;
   show($("#cluster"), cluster.cluster);
-  show($("#viewpoint"), `as node ${cluster.node} sees it`);
+  show($("#viewpoint"), `as node ${cluster.id} sees it`);
   showHealth(cluster, failure != null);
   showMembers(cluster);
   for (const plot of plots) showPlot(plot, cluster);

@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftClient
 import RaftCore
 import RaftKeyValue
 import RaftMembership

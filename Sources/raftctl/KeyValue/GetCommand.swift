@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftClient
 import RaftKeyValue
 
 /// The command `raftctl get`.

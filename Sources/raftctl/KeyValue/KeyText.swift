@@ -1,3 +1,4 @@
+import RaftClient
 import RaftKeyValue
 
 /// Returns bytes in a form that fits on one line. A backslash, a tab and the ends of lines become `\\`, `\t`, `\n` and

@@ -1,26 +1,11 @@
 import FoundationEssentials
+import RaftClient
 import RaftTracing
 
-/// A JSON object. A member that is nil is written as `null`, so that each result of a command has the same members.
-struct JSON: Encodable, ExpressibleByDictionaryLiteral {
-    private struct Member: Encodable {
-        let value: any Encodable
-
-        func encode(to encoder: any Encoder) throws {
-            var container = encoder.singleValueContainer()
-            try container.encode(value)
-        }
-    }
-
-    var members: [String: any Encodable]
-
-    init(dictionaryLiteral members: (String, any Encodable)...) {
-        self.members = Dictionary(uniqueKeysWithValues: members)
-    }
-
+extension JSON {
     /// Creates the object of a key and its value. Bytes that are not valid UTF-8 are in `keyBase64` or `valueBase64`.
     init(key: [UInt8], value: [UInt8]?) {
-        members = value == nil ? ["value": String?.none] : [:]
+        self = value == nil ? ["value": String?.none] : [:]
         for case (let name, let bytes?) in [("key", key), ("value", value)] {
             if let text = String(validating: bytes, as: UTF8.self) {
                 members[name] = text
@@ -29,11 +14,6 @@ struct JSON: Encodable, ExpressibleByDictionaryLiteral {
             }
         }
     }
-
-    /// Adds a member. One that is nil is written as `null`, whereas an assignment to `members` would remove it.
-    mutating func add(_ name: String, _ value: some Encodable) { members[name] = value }
-
-    func encode(to encoder: any Encoder) throws { try members.mapValues(Member.init).encode(to: encoder) }
 
     /// Returns a value as one line without its end. Members are sorted, so that equal results have equal text.
     static func text(_ value: some Encodable) throws(Failure) -> String {

@@ -114,8 +114,9 @@ struct ClusterHistoryTests {
     @Test("The document is valid JSON, whatever text the cluster has")
     func json() throws {
         struct Document: Decodable {
+            struct Health: Decodable { let leader: Int? }
             let cluster: String
-            let leader: Int?
+            let health: Health
             let history: [String: [Int?]]
         }
         let name = "\"\\\n\u{1}</script>\u{202E}é"
@@ -123,7 +124,7 @@ struct ClusterHistoryTests {
         cluster.look()
         cluster.look(without: [1, 3])
         let document = try JSONDecoder().decode(Document.self, from: Data(try #require(cluster.history.json).utf8))
-        #expect(document.cluster == name && document.leader == nil)
+        #expect(document.cluster == name && document.health.leader == nil)
         #expect(document.history["time"] == [2000] && document.history["writes"] == [nil])
     }
 }

@@ -1,10 +1,10 @@
-import RaftClient
-import RaftCore
-import RaftMembership
+package import RaftCore
+package import RaftMembership
 
 extension JSON {
-    /// Returns the object that `status --output json` prints: the status of one node, and its diagnosis.
-    static func status(_ diagnosis: Diagnosis) -> JSON {
+    /// Returns the status of one node with its diagnosis: the document of `raftctl status --output json`, and of
+    /// `/cluster.json`. Scripts and the page for operators rely on its names.
+    package static func status(_ diagnosis: Diagnosis) -> JSON {
         let own = diagnosis.view.own.status
         var json = status(own)
         let problems = diagnosis.problems.map { problem -> JSON in
@@ -15,22 +15,26 @@ extension JSON {
             if !problem.steps.isEmpty { json.add("steps", problem.steps) }
             return json
         }
-        let members = diagnosis.members.map { row -> JSON in
-            [
-                "id": row.id.rawValue, "role": row.role.rawValue, "state": row.state.rawValue, "lag": row.lag,
-                "usedBytes": row.report?.usedBytes, "freeBytes": row.report?.freeBytes,
-            ]
-        }
         let health: JSON = [
             "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
-            "problems": problems, "members": members,
+            "leader": diagnosis.leader?.rawValue, "problems": problems, "members": diagnosis.members.map(member),
         ]
         json.add("health", health)
         return json
     }
 
+    private static func member(_ row: Diagnosis.Row) -> JSON {
+        let report = row.report
+        return [
+            "id": row.id.rawValue, "role": row.role.rawValue, "votes": row.votes, "address": row.record.addresses.first,
+            "state": row.state.rawValue, "reachable": row.silence == nil, "silentMs": row.silence?.milliseconds,
+            "term": report?.status.term.rawValue, "appliedIndex": report?.status.appliedIndex.rawValue, "lag": row.lag,
+            "usedBytes": report?.usedBytes, "freeBytes": report?.freeBytes, "snapshot": report?.snapshot,
+        ]
+    }
+
     /// Returns the status of one node.
-    static func status(_ status: RaftStatus) -> JSON {
+    package static func status(_ status: RaftStatus) -> JSON {
         let queues = status.queues
         let latencies = status.latencies
         return [
@@ -79,7 +83,7 @@ extension JSON {
     }
 
     /// Returns the membership's position in the log, or nil if there is none.
-    static func membership(_ status: RaftStatus) -> JSON? {
+    package static func membership(_ status: RaftStatus) -> JSON? {
         guard !status.membership.isEmpty else { return nil }
         return [
             "index": status.membershipID.index.rawValue, "term": status.membershipID.term.rawValue,
@@ -89,7 +93,7 @@ extension JSON {
 
     /// Returns the members that the node knows. Only a leader knows `matchIndex`, `state` and `lastContactMs` of other
     /// members; elsewhere they are null.
-    static func members(_ status: RaftStatus) -> [JSON] {
+    package static func members(_ status: RaftStatus) -> [JSON] {
         status.membership.members.map { record in
             let id = record.member.id
             let isSelf = id == status.member.id
@@ -103,15 +107,13 @@ extension JSON {
                 "lastContactMs": (isSelf ? Duration.zero : peer?.lastContact)?.milliseconds,
                 "roundTripNs": peer?.roundTrip?.nanoseconds,
                 "inflightEntries": peer?.inflightEntries,
-                "snapshot": (peer?.snapshot).map {
-                    ["index": $0.index.rawValue, "bytes": $0.bytes, "acknowledgedBytes": $0.acknowledgedBytes]
-                },
+                "snapshot": peer?.snapshot,
             ]
         }
     }
 
     /// Returns the role of a member according to `status`.
-    static func role(of record: Membership.Record, _ status: RaftStatus) -> String {
+    package static func role(of record: Membership.Record, _ status: RaftStatus) -> String {
         if status.leader?.id == record.member.id { return "leader" }
         if record.isWitness { return "witness" }
         return status.membership.isVoter(record.member.id) ? "follower" : "learner"
