@@ -129,7 +129,8 @@ extension OperatorPage {
           if (state === "ready") return ["good", "ready"];
           if (state === "unreachable") return ["critical", `unreachable for ${duration(silentMs)}`];
           if (state === "unknown") return ["notice", "no report"];
-          if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * snapshot.acknowledgedBytes / snapshot.bytes)}%`];
+          const share = snapshot?.bytes && snapshot.acknowledgedBytes / snapshot.bytes;
+          if (snapshot?.bytes) return ["notice", `snapshot, ${count(100 * share)}%`];
           const words = state.replace(/[A-Z]/g, letter => ` ${letter.toLowerCase()}`);
           return [["stopped", "halted", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
         }
@@ -259,7 +260,8 @@ extension OperatorPage {
         /** Draws a lane for each node, and one for the events of the whole cluster if there are any. */
         function showTimeline(cluster) {
           const drawing = $("#timeline"), events = cluster.events.filter(({ time }) => cluster.time - time <= 600e3);
-          const lanes = [...new Set([...cluster.health.members.map(({ id }) => id), ...events.map(({ node }) => node)])];
+          const ids = cluster.health.members.map(({ id }) => id);
+          const lanes = [...new Set([...ids, ...events.map(({ node }) => node)])];
           const y = node => 14 + 27 * lanes.indexOf(node);
           drawing.setAttribute("height", 27 * lanes.length + margin.bottom + 4);
           const axis = timeAxis(cluster, drawing);
