@@ -220,11 +220,23 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     }
 
     public func stream(_ query: Machine.Query, _ guarantee: ReadGuarantee) -> RaftStream<Machine.Answer> {
+        makeStream { NodeStream<Machine>(query, in: $0) }
+    }
+
+    public func observe<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value?
+    ) -> RaftStream<Value> {
+        makeStream { OpenStream(observing: body, in: $0) }
+    }
+
+    private func makeStream<Cursor, Answer>(
+        _ open: @escaping @Sendable (StreamHub) -> OpenStream<Machine, Cursor, Answer>
+    ) -> RaftStream<Answer> {
         RaftStream { [self] in
             let stream = state.withLock { state in
                 let hub = state.streams ?? makeStreamHub(for: state.machine)
                 state.streams = hub
-                let stream = NodeStream<Machine>(query, in: hub)
+                let stream = open(hub)
                 if let failure = state.failure { stream.end(failure) } else { stream.begin() }
                 return stream
             }
@@ -238,12 +250,10 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     private func makeStreamHub(for machine: Machine) -> StreamHub {
         if let readers = threads?.readers {
             // The pool refuses work only after `close`, which has ended the streams.
-            return StreamHub { hub in _ = readers.run { hub.serve(machine, isStored: true) } }
+            return StreamHub(isStored: true) { hub in _ = readers.run { hub.serve(machine) } }
         }
-        return StreamHub { [weak self] hub in
-            guard let self else { return }
-            Task { self.state.withLock { hub.serve($0.machine) } }
-        }
+        // A turn without a clock leaves no stream due. So only readers request one, and they do not hold the lock.
+        return StreamHub { [weak self] hub in self?.state.withLock { hub.serve($0.machine) } }
     }
 }
 

@@ -81,7 +81,7 @@ struct TestClusterState<Machine: StateMachine> {
             applied = store.rollback().last.index
             throw halt(because: error)
         }
-        streams?.stateReplaced()
+        streams?.batchApplied(to: machine)
     }
 
     private mutating func halt(because cause: any Error) -> RaftError {
@@ -152,7 +152,10 @@ struct TestClusterState<Machine: StateMachine> {
     private mutating func apply(_ commands: [Machine.Command]) -> [Outcome] {
         let failure = failure
         if let failure, failure.outcome == .rejected { return commands.map { _ in .failure(failure) } }
-        defer { outputs.publish() }
+        defer {
+            outputs.publish()
+            if let streams, streams.isActive { streams.batchApplied(to: machine) }
+        }
         let results: [Outcome]
         if let store {
             results = applyAndCommit(commands, to: store)
@@ -168,7 +171,6 @@ struct TestClusterState<Machine: StateMachine> {
         advanceToNextEntry()
         let output = try machine.apply(command)
         if outputs.hasReaders { outputs.collect(output, at: applied) }
-        if store == nil, let streams, streams.hasWaiting { streams.applied(to: machine) }
         return output
     }
 
@@ -197,7 +199,6 @@ struct TestClusterState<Machine: StateMachine> {
                 }
             }
             try commit(to: store)
-            streams?.stateReplaced()
             return results
         } catch {
             applied = store.rollback().last.index

@@ -19,8 +19,7 @@ struct ConnectionStreamsTests {
 
     /// Lets the streams see this state. Returns for each answer the line of its part, or the code of its error.
     private func serve(_ lines: [String], _ harness: SessionHarness, on channel: EmbeddedChannel) throws -> [String] {
-        harness.service.streams.applied(to: Tape(lines: lines))
-        harness.service.streams.serve(Tape(lines: lines))
+        harness.service.streams.batchApplied(to: Tape(lines: lines))
         harness.loop.run()
         return try harness.received(on: channel).messages.map { message in
             guard case .response(_, let response) = message else { return "goodbye" }

@@ -66,6 +66,35 @@ struct EtcdWatchTests {
         }
     }
 
+    /// Applies commands as one batch, as a follower does that gets them from its leader.
+    private func apply(_ commands: [KeyValueCommand], to gateway: EmbeddedGateway) {
+        gateway.server.node.run({ try await $0.propose(batch: commands) }, then: { _ in })
+    }
+
+    @Test("A batch that changes other keys and compacts them does not end a watch", arguments: [3, 1000])
+    func compactionInBatch(puts: Int) throws {
+        try EmbeddedGateway.run { gateway, client in
+            let idle = try watch(client)
+            let commands = Array(repeating: KeyValueCommand.put(key: [1], value: []), count: puts)
+            apply(commands + [.compact(Revision(puts + 1))], to: gateway)
+            #expect(try idle.replies().isEmpty && gateway.cluster.machine.compactedRevision == Revision(puts + 1))
+            try client.put("a")
+            #expect(revisions(try idle.replies()) == [Revision(puts + 2)])
+        }
+    }
+
+    @Test("Changes of other keys bring the gateway no copy of the store")
+    func otherKeys() throws {
+        try EmbeddedGateway.run { gateway, client in
+            let idle = try watch(client)
+            let before = gateway.server.watches.copyNumber
+            for key in ["0", "z"] { try client.put(key) }
+            #expect(gateway.server.watches.copyNumber == before)
+            try client.put("a")
+            #expect(revisions(try idle.replies()) == [4] && gateway.server.watches.copyNumber == before + 1)
+        }
+    }
+
     @Test("Before a graceful stop, a watch is told how far it has come, unless its client knows that")
     func lastProgress() throws {
         try EmbeddedGateway.run { _, client in
@@ -163,34 +192,6 @@ struct EtcdWatchTests {
             #expect(try stream.replies().map(\.watchID) == Array(0..<600) + [-1])
             try client.put("a")
             #expect(try stream.replies().map(\.watchID).sorted() == Array(0..<600))
-        }
-    }
-
-    @Test("The index finds exactly the spans that contain a key")
-    func index() throws {
-        try EmbeddedGateway.run { gateway, client in
-            let call = Call(1, RequestHead(), on: Connection(client.socket, role: .read, in: gateway.server))
-            defer { call.close() }
-            let group = WatchGroup(of: call, in: gateway.server.watches)
-            var index = SpanIndex()
-            var watchers = [Watcher]()
-            var random = SeededRandom(seed: 1)
-            for _ in 0..<300 {
-                let key = UInt8.random(in: 1...40, using: &random)
-                let ends: [[UInt8]] = [[], [0], [key + 1], [key + 3], [key + 9]]
-                let end = ends.randomElement(using: &random) ?? []
-                watchers.append(Watcher(KeySpan(key: [key], rangeEnd: end), from: 1, in: group))
-                index.insert(watchers[watchers.count - 1])
-                if key % 3 == 0 {
-                    index.remove(watchers.remove(at: Int.random(in: watchers.indices, using: &random)))
-                }
-                var found: [SpanIndex.Group] = []
-                index.findGroups(of: [41 - key], into: &found)
-                let expected = watchers.filter { $0.span.contains([41 - key]) }
-                #expect(
-                    found.flatMap(\.watchers).map(ObjectIdentifier.init).sorted()
-                        == expected.map(ObjectIdentifier.init).sorted())
-            }
         }
     }
 }

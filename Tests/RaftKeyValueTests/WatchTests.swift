@@ -88,6 +88,15 @@ struct WatchTests {
         #expect(try await watch(WatchRequest(.all, from: 4)).nextEvents() == ["b@4", "a@5"])
     }
 
+    @Test("A batch that changes other keys and compacts them does not end a watch", arguments: [3, 1000])
+    func compactionInBatch(puts: Int) async throws {
+        let idle = try await watch(WatchRequest(a))
+        let commands = Array(repeating: KeyValueCommand.put(key: [98], value: []), count: puts)
+        _ = try await cluster.propose(batch: commands + [.compact(Revision(puts + 1))])
+        try await put("a")
+        #expect(try await idle.nextEvents() == ["a@\(puts + 2)"])
+    }
+
     @Test("Progress comes on request, after the events up to its revision, and also after a change that is left out")
     func progress() async throws {
         let watch = try await watch(WatchRequest(a, omitting: [.delete], reportsProgress: true))
@@ -106,8 +115,11 @@ struct WatchTests {
     @Test("A watch in the future reports no progress, and keeps its start")
     func futureProgress() throws {
         let machine = KeyValueMachine()
-        let created = try machine.stream(.watch(WatchRequest(a, from: 3, reportsProgress: true)), after: .unknown)
-        let part = try machine.stream(try #require(created.next), after: .idle)
+        var streams = machine.makeStreamSet()
+        _ = streams.advance(to: machine)
+        let request = WatchRequest(a, from: 3, reportsProgress: true)
+        let created = try streams.nextPart(of: 1, at: .watch(request), in: machine, isIdle: false)
+        let part = try streams.nextPart(of: 1, at: try #require(created.next), in: machine, isIdle: true)
         #expect(part.answer == nil && part.next == created.next)
     }
 
@@ -125,7 +137,9 @@ struct WatchTests {
         var events: [KeyValueEvent] = []
         var fragments: Int = 0
         while true {
-            let part = try node.stream(cursor, after: .unknown)
+            var streams = node.makeStreamSet()
+            _ = streams.advance(to: node)
+            let part = try streams.nextPart(of: 1, at: cursor, in: node, isIdle: false)
             cursor = try #require(part.next)
             let answer = try #require(part.answer).withUnsafeBytes { try KeyValueAnswer(decoding: $0) }
             if case .watch(.events(let new, let through)) = answer {
@@ -133,7 +147,7 @@ struct WatchTests {
                 fragments += new.contains { $0.revision > through } ? 1 : 0
                 events += new
             }
-            if part.wait != .nothing { break }
+            if part.trigger != .immediate { break }
         }
         #expect(events.map(\.item.key) == keys + keys + [[97]] && fragments == 2)
         #expect(events.allSatisfy { ($0.kind == .delete) == ($0.previous?.value.count == 50_000) })
@@ -172,13 +186,13 @@ struct WatchTests {
         read()
         for _ in 1...5 {
             try store.put(0)
-            hub.applied(to: store.machine)
+            hub.batchApplied(to: store.machine)
         }
         // The node misses these commands.
         try store.apply(.put(key: [97], value: []))
         try store.apply(.compact(6))
         try store.reload()
-        hub.stateReplaced()
+        hub.batchApplied(to: store.machine)
         read()
         #expect(revisions.withLock { $0 } == [7])
     }

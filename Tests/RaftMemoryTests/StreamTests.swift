@@ -94,6 +94,21 @@ struct StreamTests {
         for node in [leader, new] { await node.shutdown() }
     }
 
+    @Test("An observer gets the results of its closure that are not nil", arguments: [true, false])
+    func observer(isInline: Bool) async throws {
+        let node = try await startAlone(Counter(isInline: isInline))
+        let stream = node.observe(.linearizable) { $0.total % 10 == 0 ? $0.total : nil }
+        #expect(try await stream.first { _ in true } == 0)
+        stream.requestProgress()
+        #expect(try await stream.first { _ in true } == 0)
+        _ = try await node.propose(1)
+        async let next = stream.first { _ in true }
+        for _ in 2...10 { _ = try await node.propose(1) }
+        #expect(try await next == 10)
+        await node.shutdown()
+        #expect(await end(of: stream) == .stopped)
+    }
+
     @Test("A stream ends with its task, and with its node")
     func ended() async throws {
         let node = try await startAlone()

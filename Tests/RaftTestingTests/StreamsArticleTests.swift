@@ -5,42 +5,39 @@ import Testing
 
 @Suite("The guide to streams", .timeLimit(.minutes(1)))
 struct StreamsArticleTests {
-    struct Chat: StateMachine, Codable {
+    struct Chat: StreamingStateMachine, Codable {
         struct Message: Codable { var room, text: String }
         struct Cursor: Codable {
             var room: String
-            var after: Int64
+            var after: Int
         }
 
         /// The last hundred messages of all rooms.
-        private var messages: [Message] = []
+        private(set) var messages: [Message] = []
         /// The number of messages that were ever sent.
-        private(set) var streamPosition: Int64 = 0
+        private(set) var count = 0
 
         mutating func apply(_ message: Message) {
             messages = messages.suffix(99) + [message]
-            streamPosition += 1
+            count += 1
         }
 
         func answer(_ cursor: Cursor) throws -> [String] {
-            guard cursor.after >= streamPosition - Int64(messages.count) else { throw CommandRefused("too old") }
-            let new = messages.suffix(Int(max(0, streamPosition - cursor.after)))
-            return new.filter { $0.room == cursor.room }.map(\.text)
+            guard cursor.after >= count - messages.count else { throw CommandRefused("too old") }
+            return messages.suffix(max(0, count - cursor.after)).filter { $0.room == cursor.room }.map(\.text)
         }
 
-        func stream(_ cursor: Cursor, after wakeUp: StreamWakeUp) throws -> StreamPart<Cursor, [String]> {
-            var cursor = cursor
-            switch wakeUp {
-            case .unknown: break
-            case .changed(let position): cursor.after = max(cursor.after, position)
-            case .idle: cursor.after = max(cursor.after, streamPosition)
-            }
-            let texts = try answer(cursor)
-            cursor.after = max(cursor.after, streamPosition)
-            return StreamPart(texts.isEmpty ? nil : texts, next: cursor, waitingFor: .key(Array(cursor.room.utf8)))
-        }
+        func makeStreamSet() -> any StreamSet<Self> { Readers() }
+    }
 
-        func changedKeys(after position: Int64) -> [[UInt8]]? { messages.suffix(1).map { Array($0.room.utf8) } }
+    struct Readers: StreamSet {
+        func nextPart(
+            of id: StreamID, at cursor: Chat.Cursor, in chat: Chat, isIdle: Bool
+        ) throws -> StreamPart<Chat.Cursor, [String]> {
+            let texts = try chat.answer(cursor)
+            let next = Chat.Cursor(room: cursor.room, after: max(cursor.after, chat.count))
+            return StreamPart(texts.isEmpty ? nil : texts, next: next)
+        }
     }
 
     private struct Counter: StateMachine {
@@ -68,7 +65,7 @@ struct StreamsArticleTests {
         #expect(shown == [0, 1, 2])
     }
 
-    @Test("A quiet room outlives the history of the others, and a reader that is too slow is told so")
+    @Test("A reader gets each message of its room once, and one that is too slow is told so")
     func chat() async throws {
         let chat = TestCluster(Chat())
         _ = try await chat.propose(batch: ["quiet", "busy"].map { Chat.Message(room: $0, text: "hello") })
@@ -76,9 +73,11 @@ struct StreamsArticleTests {
         var busy = chat.stream(Chat.Cursor(room: "busy", after: 0)).makeAsyncIterator()
         #expect(try await quiet.next() == ["hello"])
         #expect(try await busy.next() == ["hello"])
-        for _ in 0..<200 { try await chat.propose(Chat.Message(room: "busy", text: "noise")) }
-        try await chat.propose(Chat.Message(room: "quiet", text: "still there?"))
-        #expect(try await quiet.next() == ["still there?"])
+        for text in ["one", "two"] {
+            for _ in 0..<60 { try await chat.propose(Chat.Message(room: "busy", text: "noise")) }
+            try await chat.propose(Chat.Message(room: "quiet", text: text))
+            #expect(try await quiet.next() == [text])
+        }
         let error = await #expect(throws: RaftError.self) { try await busy.next() }
         #expect(error?.message == "too old")
     }

@@ -48,6 +48,9 @@ final class LoopNode {
     /// Returns whether the node has been without a leader for longer than a usual election takes.
     func hasLostLeader(at now: NIODeadline) -> Bool { now - (withoutLeaderSince ?? now) >= .seconds(3) }
 
+    /// Calls `body` as soon as the node has told its status once.
+    func whenKnown(_ body: @escaping () -> Void) { if isKnown { body() } else { heldBack.append(body) } }
+
     /// Runs `work` in a task on the event loop, and passes its result on.
     func run<Value: Sendable>(
         _ work: @escaping @Sendable (Node) async throws -> Value, then: @escaping (Result<Value, any Error>) -> Void

@@ -80,9 +80,7 @@ final class Candidacy: CallHandler, WatchReceiver {
                 }
                 if group.receiver == nil { group.open(for: self) }
                 for key in [before.key, own.key] {
-                    let watcher = Watcher(.key(key), from: revision + 1, in: group)
-                    watcher.omitsPuts = true
-                    try group.add(watcher)
+                    try group.add(Watcher(WatchRequest(.key(key), from: revision + 1, omitting: [.put]), in: group))
                 }
             }
         }
@@ -139,11 +137,10 @@ final class Candidacy: CallHandler, WatchReceiver {
         }
     }
 
-    func take(_ events: [PBEvent], through: Revision, for: Watcher, from: KeyValueMachine) {
+    func handleEvents(_: [KeyValueEvent], through: Revision, for: Watcher, in: KeyValueMachine) {
         check(linearizable: false)
     }
-    func lost(_ watcher: Watcher, in: KeyValueMachine) { check(linearizable: false) }
-    func take(_ machine: KeyValueMachine) {}
+    func handleLoss(of: Watcher, before: Revision, in: KeyValueMachine) { check(linearizable: false) }
     func resumeReplies() { group.resume() }
 
     func callEnded() {

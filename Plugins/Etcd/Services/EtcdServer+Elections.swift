@@ -94,7 +94,7 @@ final class ElectionObserver: CallHandler, WatchReceiver {
     private func report(at revision: Revision, of machine: KeyValueMachine) {
         do {
             let isDone = try server.findFirst(.oldest(in: queue, at: revision), in: machine, for: call) { [self] in
-                if group.isEmpty { try group.add(Watcher(queue, from: revision + 1, in: group)) }
+                if group.isEmpty { try group.add(Watcher(WatchRequest(queue, from: revision + 1), in: group)) }
                 send($0.map(PBItem.init), at: revision)
             }
             if !isDone { group.removeAll() }
@@ -114,23 +114,24 @@ final class ElectionObserver: CallHandler, WatchReceiver {
             })
     }
 
-    func take(_ events: [PBEvent], through: Revision, for: Watcher, from machine: KeyValueMachine) {
+    func handleEvents(_ events: [KeyValueEvent], through: Revision, for: Watcher, in machine: KeyValueMachine) {
         // Each report visits all candidates, so one is made for a revision, however many events it has.
         var reported: Revision = 0
-        for event in events where event.kv.modRevision > reported && !group.isEmpty {
-            guard leader == nil || event.kv.key == leader?.key else { continue }
-            reported = event.kv.modRevision
+        for event in events where event.revision > reported && !group.isEmpty {
+            guard leader == nil || Data(event.item.key) == leader?.key else { continue }
+            reported = event.revision
             // A new value of the leader needs no search.
-            if leader != nil, event.type == .put {
-                send(event.kv, at: reported)
+            if leader != nil, event.kind == .put {
+                send(PBItem(event.item), at: reported)
             } else {
                 report(at: reported, of: machine)
             }
         }
     }
 
-    func lost(_ watcher: Watcher, in machine: KeyValueMachine) { report(at: machine.revision, of: machine) }
-    func take(_ machine: KeyValueMachine) {}
+    func handleLoss(of: Watcher, before: Revision, in machine: KeyValueMachine) {
+        report(at: machine.revision, of: machine)
+    }
     func resumeReplies() { group.resume() }
     func callEnded() { group.close() }
 }

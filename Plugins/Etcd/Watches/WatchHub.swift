@@ -2,37 +2,57 @@
 import NIOCore
 import RaftCore
 import RaftKeyValue
+import Synchronization
 
 /// Follows the node for all watchers of the gateway.
 ///
-/// After the node has applied commands, the hub takes one copy of the state machine, reads the new events once, and
-/// passes them to the watchers of their keys. So the number of watchers does not matter to the node.
+/// After each batch of commands, the node's thread looks up the changed keys in the gateway's ``Watchers``. Only if
+/// one is concerned does it wake the event loop, with a copy of the store. So idle watchers cost a put no change of
+/// threads, and no copy. Everything else happens on the event loop.
 final class WatchHub {
-    /// The size of the events in one reply, unless one revision has more.
-    static var pageBytes: Int { 256 << 10 }
-    /// The number of new revisions, and of matches of events and spans in a page, above which the watchers read the
-    /// history by themselves. That is slower, but happens in steps between which other calls are served.
-    private static var largestStep: (revisions: Revision, matches: Int) { (50_000, 200_000) }
+    /// The state that the event loop shares with the node's thread.
+    ///
+    /// The node's thread uses it only while the event loop waits for a copy. So `watchers` is at the revision of the
+    /// copy that is being served, and the node never waits for the reading of a page.
+    private final class Shared: Sendable {
+        struct State {
+            var watchers = Watchers(pageBytes: 256 << 10, splitsLargeRevisions: false)
+            /// The watchers that have fallen behind since the event loop has last looked.
+            var woken: [Watchers.ID] = []
+            var isCopyWanted = false
+            var copies = 0
+        }
 
-    /// The time for passing new events on, after which the remaining watchers read the history by themselves.
+        let state = Mutex(State())
+
+        /// Runs on the node's thread. Returns the store if the event loop needs it.
+        func advance(to machine: KeyValueMachine) -> KeyValueMachine? {
+            state.withLock { state in
+                state.woken += state.watchers.advance(to: machine)
+                guard exchange(&state.isCopyWanted, with: false) || !state.woken.isEmpty else { return nil }
+                state.copies += 1
+                return machine
+            }
+        }
+    }
+
+    /// The time for passing new events on, after which the remaining watchers take turns with those that are behind.
     private static var longestStep: TimeAmount { .milliseconds(250) }
 
-    /// The revision up to which the watchers have had their events, except for those that are behind.
-    private(set) var revision: Revision = 0
-    /// The number of the last read of the state. A read with a higher number begins later than now.
-    private(set) var readNumber = 0
     /// The memory that all watchers count for.
     private(set) var bytes = 0
+    /// The number of the latest copy of the store. A copy with a higher number is made later than now.
+    var copyNumber: Int { shared.state.withLock { $0.copies } }
 
     private let node: LoopNode
     private let limits: Limits
-    private var index = SpanIndex()
+    private var shared = Shared()
+    private var watchers: [Watchers.ID: Watcher] = [:]
+    private var lastKey: Watchers.ID = 0
     private var groups: [ObjectIdentifier: WatchGroup] = [:]
     private var due = CircularBuffer<WatchGroup>()
-    private var watchersWithPrevious = 0
-    private var following: Task<Void, Never>?
-    private var isReading = false
-    private var readsAgain = false
+    private var following: (copies: RaftStream<KeyValueMachine>, task: Task<Void, Never>)?
+    private var lastEvents: EventList?
 
     init(_ node: LoopNode, _ limits: Limits) {
         self.node = node
@@ -43,138 +63,121 @@ final class WatchHub {
 
     func add(_ group: WatchGroup) {
         groups[ObjectIdentifier(group)] = group
-        guard following == nil else { return }
-        let applied = NIOLoopBound(
-            { [self] (reached: Revision?) in if reached ?? .max > revision { read() } }, eventLoop: node.loop)
-        following = node.start { [outputs = node.raft.outputs] in
-            for await event in outputs {
-                if case .output(let output, _) = event {
-                    applied.value(output.revision)
-                } else {
-                    applied.value(nil)
-                }
-            }
-            // If the node has stopped, this read fails and ends the calls.
-            applied.value(nil)
-        }
-        read()
+        // Replies need the header.
+        node.whenKnown { [self] in follow() }
     }
 
     func remove(_ group: WatchGroup) {
         groups[ObjectIdentifier(group)] = nil
-        // The node does not collect outputs while they have no reader.
-        if groups.isEmpty { following.take()?.cancel() }
+        guard groups.isEmpty else { return }
+        following.take()?.task.cancel()
+        due.removeAll()
+        // The closed stream may still be using the old one.
+        shared = Shared()
     }
 
-    func insert(_ watcher: Watcher) {
-        index.insert(watcher)
+    /// Adds a watcher, and returns whether it is behind.
+    func insert(_ watcher: Watcher) -> Bool {
+        lastKey += 1
+        watcher.key = lastKey
+        watchers[lastKey] = watcher
         bytes += watcher.bytes
-        if watcher.withPrevious { watchersWithPrevious += 1 }
+        return shared.state.withLock { [request = watcher.request, key = lastKey] state in
+            state.watchers.insert(request, as: key)
+            return state.watchers.isBehind(key)
+        }
     }
 
     func remove(_ watcher: Watcher) {
-        index.remove(watcher)
+        watchers[watcher.key] = nil
         bytes -= watcher.bytes
-        if watcher.withPrevious { watchersWithPrevious -= 1 }
+        shared.state.withLock { [key = watcher.key] in $0.watchers.remove(key) }
     }
 
-    func serveSoon(_ group: WatchGroup) {
-        if !exchange(&group.isDue, with: true) { due.append(group) }
-        read()
+    /// Returns the revision up to which a watcher has had all events, and whether the store has no later one for it.
+    /// Nil if the watcher starts later.
+    func progress(of watcher: Watcher) -> (revision: Revision, isCurrent: Bool)? {
+        shared.state.withLock { [key = watcher.key] state in
+            state.watchers.progress(of: key).map { ($0, !state.watchers.isBehind(key)) }
+        }
+    }
+
+    /// Returns the next events of a watcher, or nil if they are compacted.
+    func nextPage(of watcher: Watcher, in machine: KeyValueMachine) -> EventPage? {
+        shared.state.withLock { [key = watcher.key] in try? $0.watchers.nextPage(of: key, in: machine) }
+    }
+
+    /// Returns events in the form of etcd's API. Watchers with the same events follow each other, and share the result.
+    func list(of events: [KeyValueEvent]) -> EventList {
+        if let lastEvents, lastEvents.events == events { return lastEvents }
+        let list = EventList(events)
+        lastEvents = list
+        return list
     }
 
     // MARK: Following the node
 
-    /// Reads the state. One read at a time, so that the states come in order.
-    private func read() {
-        guard !groups.isEmpty else { return due.removeAll() }
-        guard !exchange(&isReading, with: true) else { return readsAgain = true }
-        readNumber += 1
-        node.copyState(linearizable: false) { [self] result in
-            switch result {
-            case .success(let machine): serve(machine)
-            case .failure(let error) where EtcdError(error) == .tooManyRequests:
-                // Clients do not resume a watch that ends with this error.
-                node.loop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [self] in read() }
-            case .failure(let error): for group in groups.values { group.call.fail(error) }
+    /// Has a group served with a copy of the store, although no key has changed.
+    func serveSoon(_ group: WatchGroup) {
+        if !exchange(&group.isDue, with: true) { due.append(group) }
+        requestCopy()
+    }
+
+    private func requestCopy() {
+        let wasWanted = shared.state.withLock { exchange(&$0.isCopyWanted, with: true) }
+        if !wasWanted { following?.copies.requestProgress() }
+    }
+
+    private func follow() {
+        guard following == nil, !groups.isEmpty else { return }
+        let copies = node.raft.observe(.stale) { [shared] in shared.advance(to: $0) }
+        let hub = NIOLoopBound(self, eventLoop: node.loop)
+        let task = node.start {
+            do {
+                for try await machine in copies where !Task.isCancelled { hub.value.serve(machine) }
+            } catch {
+                if !Task.isCancelled { hub.value.handleEnd(error) }
             }
-            isReading = false
-            if exchange(&readsAgain, with: false) { read() }
+        }
+        following = (copies, task)
+    }
+
+    private func handleEnd(_ error: any Error) {
+        following = nil
+        guard EtcdError(error) == .tooManyRequests else {
+            for group in groups.values { group.call.fail(error) }
+            return
+        }
+        // Clients do not resume a watch that ends with this error.
+        node.loop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [self] in
+            requestCopy()
+            follow()
         }
     }
 
     private func serve(_ machine: KeyValueMachine) {
+        defer { lastEvents = nil }
+        let served = shared
         let stepEnd = node.loop.now + Self.longestStep
-        while revision < machine.revision, !index.isEmpty {
-            guard machine.revision - revision <= Self.largestStep.revisions, node.loop.now < stepEnd,
-                distributePage(of: machine, until: stepEnd)
-            else {
-                for group in index.groups.values {
-                    for watcher in group.watchers { watcher.owner.fallBehind(watcher, at: revision + 1) }
-                }
-                break
+        for key in served.state.withLock({ exchange(&$0.woken, with: []) }) {
+            guard let watcher = watchers[key] else { continue }
+            if watcher.owner.call.hasRoom, node.loop.now < stepEnd {
+                watcher.owner.sendPage(to: watcher, from: machine)
+            } else {
+                watcher.owner.enqueue(watcher)
             }
         }
-        revision = machine.revision
         // Groups that become due meanwhile come last, and get a later state.
         let turnEnd = node.loop.now + limits.turn
         for _ in 0..<due.count {
-            guard let group = due.popFirst() else { break }
+            // If the last group has closed meanwhile, new ones are not at the revision of this copy.
+            guard shared === served, let group = due.popFirst() else { break }
             group.isDue = false
             group.catchUp(with: machine) { node.loop.now < turnEnd }
-            group.receiver?.take(machine)
+            group.receiver?.handleState(machine)
             if node.loop.now >= turnEnd { break }
         }
-        if !due.isEmpty { read() }
-    }
-
-    /// Returns whether events are too large for one reply. Only those of a single revision can be.
-    func isTooLarge(_ events: [KeyValueEvent]) -> Bool {
-        func size(_ item: KeyValueItem) -> Int {
-            KeyValueLimits.versionOverhead + item.key.count + item.value.count
-        }
-        return events.reduce(0) { $0 + size($1.item) + ($1.previous.map(size) ?? 0) } > limits.revisionBytes
-    }
-
-    /// Passes the next events to the watchers that are not behind.
-    /// - Returns: False if it has done nothing, because they are compacted, too large or in too many spans.
-    private func distributePage(of machine: KeyValueMachine, until end: NIODeadline) -> Bool {
-        guard
-            let page = try? machine.events(
-                in: .all, from: revision + 1, withPrevious: watchersWithPrevious > 0, cutAt: Self.pageBytes),
-            !isTooLarge(page.events)
-        else { return false }
-        var touched = [SpanIndex.Group]()
-        var found = [SpanIndex.Group]()
-        var matches = 0
-        defer { for group in touched { group.events = [] } }
-        for event in page.events {
-            found.removeAll(keepingCapacity: true)
-            index.findGroups(of: event.item.key, into: &found)
-            guard !found.isEmpty else { continue }
-            matches += found.count
-            guard matches <= Self.largestStep.matches else { return false }
-            let message = PBEvent(event)
-            for group in found {
-                if group.events.isEmpty { touched.append(group) }
-                group.events.append(message)
-            }
-        }
-        // A watcher that a receiver adds now must not miss this page.
-        revision = page.next - 1
-        for (group, watchers) in touched.map({ ($0, $0.watchers) }) {
-            for watcher in watchers where !watcher.isBehind && watcher.position != nil {
-                guard watcher.owner.call.hasRoom, node.loop.now < end else {
-                    watcher.owner.fallBehind(watcher, at: group.events[0].kv.modRevision)
-                    continue
-                }
-                let events = watcher.select(from: group.events)
-                if !events.isEmpty {
-                    watcher.owner.receiver?.take(events, through: revision, for: watcher, from: machine)
-                }
-            }
-        }
-        return true
+        if !due.isEmpty { requestCopy() }
     }
 }
 #endif

@@ -13,7 +13,7 @@ final class WatchStream: CallHandler, WatchReceiver {
     private var nextID: Int64 = 0
     /// The requests that wait for a state which was read after they came, so that it has all that the client has
     /// seen.
-    private var requests: [(request: PBWatch, readNumber: Int, bytes: Int)] = []
+    private var requests: [(request: PBWatch, copyNumber: Int, bytes: Int)] = []
     private var requestBytes = 0
     private var progressRequests = 0
     private var lastProgress: NIODeadline
@@ -38,7 +38,7 @@ final class WatchStream: CallHandler, WatchReceiver {
         if case .createRequest(let create)? = request.request, create.filters.count > 2 {
             request.createRequest.filters = [.noput, .nodelete].filter(create.filters.contains)
         }
-        requests.append((request, server.watches.readNumber, 256 + bytes.count))
+        requests.append((request, server.watches.copyNumber, 256 + bytes.count))
         requestBytes += 256 + bytes.count
         group.askForState()
     }
@@ -52,10 +52,11 @@ final class WatchStream: CallHandler, WatchReceiver {
         watchers = [:]
     }
 
-    func take(_ machine: KeyValueMachine) {
+    func handleState(_ machine: KeyValueMachine) {
+        let number = server.watches.copyNumber
         var count = 0
-        for (request, readNumber, bytes) in requests {
-            guard readNumber < server.watches.readNumber, call.hasRoom else { break }
+        for (request, copyNumber, bytes) in requests {
+            guard copyNumber < number, call.hasRoom else { break }
             count += 1
             requestBytes -= bytes
             switch request.request {
@@ -73,12 +74,12 @@ final class WatchStream: CallHandler, WatchReceiver {
 
     private func create(_ request: PBWatchCreate, at revision: Revision) {
         let span = KeySpan(key: request.key.isEmpty ? [0] : request.key.array, rangeEnd: request.rangeEnd.array)
-        let watcher = Watcher(
-            span, from: request.startRevision == 0 ? revision + 1 : request.startRevision, in: group)
-        watcher.omitsPuts = request.filters.contains(.noput)
-        watcher.omitsDeletes = request.filters.contains(.nodelete)
-        watcher.withPrevious = request.prevKv
-        watcher.wantsProgress = request.progressNotify
+        var watch = WatchRequest(
+            span, from: request.startRevision == 0 ? revision + 1 : request.startRevision,
+            withPrevious: request.prevKv, reportsProgress: request.progressNotify)
+        if request.filters.contains(.noput) { watch.omitting.insert(.put) }
+        if request.filters.contains(.nodelete) { watch.omitting.insert(.delete) }
+        let watcher = Watcher(watch, in: group)
         watcher.allowsFragments = request.fragment
         var reply = reply(to: -1, at: revision)
         reply.created = true
@@ -101,7 +102,7 @@ final class WatchStream: CallHandler, WatchReceiver {
     /// Adds a watcher to the group, or returns the reason against it.
     private func admit(_ watcher: Watcher, id: Int64) -> String? {
         if watcher.start < 0 { return EtcdError.compacted.message }
-        if watcher.span.isEmpty { return "mvcc: watcher range is empty" }
+        if watcher.request.span.isEmpty { return "mvcc: watcher range is empty" }
         if id != 0, watchers[id] != nil { return "mvcc: duplicate watch ID provided on the WatchStream" }
         do { try group.add(watcher) } catch { return error.message }
         return nil
@@ -118,16 +119,18 @@ final class WatchStream: CallHandler, WatchReceiver {
 
     // MARK: Events
 
-    func take(_ events: [PBEvent], through revision: Revision, for watcher: Watcher, from: KeyValueMachine) {
+    func handleEvents(_ events: [KeyValueEvent], through revision: Revision, for watcher: Watcher, in: KeyValueMachine)
+    {
         watcher.hadEvents = true
-        watcher.lastEventRevision = events.last?.kv.modRevision ?? watcher.lastEventRevision
+        watcher.lastEventRevision = events.last?.revision ?? watcher.lastEventRevision
+        let list = server.watches.list(of: events)
         var reply = reply(to: watcher.id, at: revision)
         guard watcher.allowsFragments else {
-            reply.events = events
-            return call.send(reply)
+            do { call.send(encoded: try list.encode(in: reply, as: call.format)) } catch { call.fail(error) }
+            return
         }
         var size = 0
-        for event in events {
+        for event in list.messages {
             // The numbers and lengths of an event take less than 128 bytes, and so does the rest of a reply.
             let added =
                 128 + event.kv.key.count + event.kv.value.count + event.prevKv.key.count + event.prevKv.value.count
@@ -144,8 +147,8 @@ final class WatchStream: CallHandler, WatchReceiver {
         call.send(reply)
     }
 
-    func lost(_ watcher: Watcher, in machine: KeyValueMachine) {
-        cancel(watcher.id, at: machine.revision, compacted: max(machine.compactedRevision, watcher.next))
+    func handleLoss(of watcher: Watcher, before revision: Revision, in machine: KeyValueMachine) {
+        cancel(watcher.id, at: machine.revision, compacted: revision)
     }
 
     // MARK: Progress
@@ -163,19 +166,17 @@ final class WatchStream: CallHandler, WatchReceiver {
     func tick(at now: NIODeadline) {
         guard now - lastProgress >= TimeAmount(server.options.progressInterval), call.hasRoom else { return }
         lastProgress = now
-        let revision = server.watches.revision
-        for watcher in watchers.values where watcher.wantsProgress {
+        for watcher in watchers.values where watcher.request.reportsProgress {
             let isQuiet = !exchange(&watcher.hadEvents, with: false)
-            if isQuiet, !watcher.isBehind, watcher.start <= revision + 1 {
-                call.send(reply(to: watcher.id, at: revision))
-            }
+            guard isQuiet, let progress = server.watches.progress(of: watcher), progress.isCurrent else { continue }
+            call.send(reply(to: watcher.id, at: progress.revision))
         }
     }
 
     /// Tells each watch how far it has come, so that a quiet one does not resume at a revision that is compacted.
     func connectionWillClose() {
         for watcher in watchers.values {
-            let revision = watcher.isBehind ? watcher.next - 1 : server.watches.revision
+            guard let revision = server.watches.progress(of: watcher)?.revision else { continue }
             // Some releases of etcd's Go client resume at this revision, not after it, and would repeat its events.
             guard revision >= watcher.start, revision > watcher.lastEventRevision else { continue }
             call.send(reply(to: watcher.id, at: revision))
@@ -187,6 +188,31 @@ final class WatchStream: CallHandler, WatchReceiver {
         reply.header = server.node.header.at(revision)
         reply.watchID = id
         return reply
+    }
+}
+
+/// The events of a reply. They are translated and encoded once, however many watchers get them.
+final class EventList {
+    let events: [KeyValueEvent]
+    let messages: [PBEvent]
+    private var protobuf: [UInt8]?
+
+    init(_ events: [KeyValueEvent]) {
+        self.events = events
+        messages = events.map(PBEvent.init)
+    }
+
+    /// Returns a reply with these events in it.
+    func encode(in reply: PBWatchReply, as format: Format) throws -> ByteBuffer {
+        guard format == .grpc else {
+            var whole = reply
+            whole.events = messages
+            return try format.encode(whole)
+        }
+        // Two messages of protobuf in a row are one message with the fields of both.
+        let rest = try protobuf ?? PBWatchReply.with { $0.events = messages }.serializedBytes(partial: true)
+        protobuf = rest
+        return try Format.frame(reply, followedBy: rest)
     }
 }
 #endif

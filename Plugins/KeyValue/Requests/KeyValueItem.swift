@@ -47,6 +47,12 @@ public struct KeyValueEvent: Hashable, Sendable {
     /// The revision of the change.
     public var revision: Revision { item.modRevision }
 
+    /// The size of the items, as ``KeyValueLimits`` counts it.
+    public var size: Int {
+        func size(of item: KeyValueItem) -> Int { KeyValueLimits.versionOverhead + item.key.count + item.value.count }
+        return size(of: item) + (previous.map(size) ?? 0)
+    }
+
     public init(_ kind: Kind, _ item: KeyValueItem, previous: KeyValueItem? = nil) {
         self.kind = kind
         self.item = item

@@ -5,6 +5,9 @@
 /// back further. Every eighth change of a key is an anchor, and the others link to the anchor before them. Anchors link
 /// as in a Fenwick tree: number *n* to *n* without its lowest set bit. So a key with a million versions is searched in
 /// some hundred steps, and only every eighth put reads old changes, which are seldom in the processor's cache.
+///
+/// The latest dropped changes stay in memory for a while. One batch of commands may make changes and compact them, and
+/// their keys then show which watchers have missed nothing. They are no part of the state, and of no snapshot.
 struct History: Sendable {
     /// A view of one change, valid as long as its ``Row``. The payload is the revision, the skip link, and the replaced
     /// version.
@@ -34,23 +37,30 @@ struct History: Sendable {
     static var stride: UInt32 { 8 }
     private static var pageCount: Int { PackedRows.maximumCount }
     private static var groupCount: Int { 128 }
+    /// The bounds for dropped changes that are kept: their size, and their distance from the end.
+    static var mostKept: (bytes: Int, distance: Int) { (4 << 20, 100_000) }
 
-    /// The full pages, in groups, so that a change after a copy need not copy a list of all pages. Dropped ones are
+    /// The full pages, in groups, so that a change after a copy need not copy a list of all pages. Freed ones are
     /// nil.
     private var groups: [[Page?]] = []
     /// The number of the page at `groups[0][0]`.
     private var firstPage: Int
     /// The page that takes the next change.
     private var tail = Page(capacity: 0)
-    /// The last page that was dropped. It becomes the next tail, because `malloc` is slow for blocks of this size.
-    private var dropped: Page?
+    /// The last page that was freed. It becomes the next tail, because `malloc` is slow for blocks of this size.
+    private var spare: Page?
     /// The position of the oldest change. Positions begin at 1.
     private(set) var first: Int
+    /// The position of the oldest change that is in memory, although it may be dropped.
+    private(set) var firstKept: Int
+    /// The size of the pages that have only dropped changes.
+    private var keptBytes = 0
     /// The position of the next change.
     private(set) var end: Int
 
     init(first: Int = 1) {
         self.first = first
+        firstKept = first
         end = first
         firstPage = first / Self.pageCount
         let noKey = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -59,7 +69,7 @@ struct History: Sendable {
 
     // MARK: Reading
 
-    /// The change at a position from `first` to before `end`.
+    /// The change at a position from `firstKept` to before `end`.
     subscript(position: Int) -> Change {
         let index = position % Self.pageCount
         if position - index == end - end % Self.pageCount { return Change(row: tail.rows[index]) }
@@ -67,9 +77,9 @@ struct History: Sendable {
     }
 
     /// Returns the position of the first change at or after `revision`, or `end`.
-    func position(of revision: Revision) -> Int {
+    func position(of revision: Revision, notBefore lowest: Int? = nil) -> Int {
         // Most readers are near the end, so the search begins there, with steps that double.
-        var low = first
+        var low = lowest ?? first
         var high = end
         var step = 1
         while low < high {
@@ -168,16 +178,16 @@ struct History: Sendable {
         let size = tail.rows.byteCount
         // A page keeps its memory for long, so it gives back what it does not need.
         groups[groups.count - 1].append(tail.rows.spareBytes > size / 8 ? Page(copying: tail) : tail)
-        if isKnownUniquelyReferenced(&dropped), let page = dropped {
+        if isKnownUniquelyReferenced(&spare), let page = spare {
             page.rows.removeAll()
             if (size...size + size / 8).contains(page.rows.spareBytes) {
                 tail = page
-                dropped = nil
+                spare = nil
                 return
             }
         }
         tail = Page(capacity: size + size / 16)
-        dropped = nil
+        spare = nil
     }
 
     /// Frees the large value that a change has replaced, if there is one.
@@ -199,8 +209,17 @@ struct History: Sendable {
     mutating func removeFirst() {
         first += 1
         guard first % Self.pageCount == 0 else { return }
-        let page = place(of: first - 1).page
-        dropped = groups[0][page].take()
+        keptBytes += fullPage(of: first - 1).rows.byteCount
+        while firstKept < first, keptBytes > Self.mostKept.bytes || end - firstKept > Self.mostKept.distance {
+            freeFirstPage()
+        }
+    }
+
+    private mutating func freeFirstPage() {
+        let page = place(of: firstKept).page
+        keptBytes -= fullPage(of: firstKept).rows.byteCount
+        spare = groups[0][page].take()
+        firstKept += Self.pageCount - firstKept % Self.pageCount
         guard page == Self.groupCount - 1 else { return }
         groups.removeFirst()
         firstPage += Self.groupCount

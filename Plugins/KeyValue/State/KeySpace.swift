@@ -59,6 +59,15 @@ struct KeySpace: Sendable {
         }
     }
 
+    /// Returns the positions of all changes after `revision`, or nil if some are forgotten.
+    ///
+    /// Some of the changes may be compacted. Read only their keys and revisions.
+    func positionsOfChanges(after revision: Revision) -> Range<Int>? {
+        let start = history.position(of: revision + 1, notBefore: history.firstKept)
+        let isComplete = start > history.firstKept || history.firstKept == 1 || revision + 1 >= compactedRevision
+        return isComplete ? start..<history.end : nil
+    }
+
     private func version(of row: Row, at revision: Revision) -> KeyVersion? {
         history.version(before: KeyVersion(row), at: revision).flatMap { $0.isTombstone ? nil : $0 }
     }

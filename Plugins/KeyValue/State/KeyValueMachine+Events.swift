@@ -1,8 +1,9 @@
 /// The events of some revisions.
-struct EventPage {
-    var events: [KeyValueEvent] = []
+public struct EventPage: Sendable {
+    /// The events, in their order. There may be none.
+    public internal(set) var events: [KeyValueEvent] = []
     /// The revision at which the next page begins. Every event before it is in this page or an earlier one.
-    var next: Revision
+    public internal(set) var next: Revision
     /// The number of changes of the revision `next` that this page and earlier ones have visited.
     var skipped = 0
 }
@@ -52,40 +53,48 @@ extension KeyValueMachine {
             }
             last = change.revision
             guard span.contains(change.row.key) else { continue }
-            let key = [UInt8](change.row.key)
-            var event = KeyValueEvent(.delete, KeyValueItem(key: key, modRevision: change.revision))
-            if !change.isDeletion, let version = state.keys.find(key, at: change.revision) {
-                event = KeyValueEvent(.put, version.item())
-                if !version.isPresent { searches += 1 }
-            }
-            size += KeyValueLimits.versionOverhead + key.count + event.item.value.count
-            if withPrevious, change.revision > compactedRevision, !change.replaced.isTombstone {
-                event.previous = change.replaced.item()
-                size += change.replaced.size
-            }
+            let (event, wasSearched) = event(of: change, withPrevious: withPrevious)
+            if wasSearched { searches += 1 }
+            size += event.size
             page.events.append(event)
         }
         return page
     }
 
-    /// Visits the key of each change after a revision, in order, until `body` returns false. Copies nothing.
-    /// - Returns: False if `body` has stopped, or if some of the changes are compacted.
-    func forEachChangedKey(after revision: Revision, _ body: (UnsafeRawBufferPointer) -> Bool) -> Bool {
-        guard revision < self.revision else { return true }
-        guard revision + 1 >= compactedRevision else { return false }
-        let history = state.keys.history
-        return (history.position(of: revision + 1)..<history.end).allSatisfy { body(history[$0].row.key) }
+    /// Returns the events at these positions of the history, which must not be compacted. Nil if they reach `maxBytes`
+    /// before the last one.
+    func events(at positions: [Int], withPrevious: Bool, maxBytes: Int) -> [KeyValueEvent]? {
+        var events: [KeyValueEvent] = []
+        var size = 0
+        for position in positions {
+            guard size < maxBytes else { return nil }
+            let event = event(of: state.keys.history[position], withPrevious: withPrevious).event
+            size += event.size
+            events.append(event)
+        }
+        return events
+    }
+
+    /// Returns the event of a change, and whether its key has changed again, so that its value had to be searched.
+    private func event(of change: History.Change, withPrevious: Bool) -> (event: KeyValueEvent, wasSearched: Bool) {
+        let key = [UInt8](change.row.key)
+        var event = KeyValueEvent(.delete, KeyValueItem(key: key, modRevision: change.revision))
+        let version = change.isDeletion ? nil : state.keys.find(key, at: change.revision)
+        if let version { event = KeyValueEvent(.put, version.item()) }
+        if withPrevious, change.revision > compactedRevision, !change.replaced.isTombstone {
+            event.previous = change.replaced.item()
+        }
+        return (event, version?.isPresent == false)
     }
 }
 
 extension KeyValueMachine {
     /// Returns the next events of `span` from a revision on. They never end within a revision, however large it is.
     /// - Parameter bytes: The size of the items after which no further revision is begun.
-    /// - Returns: The events, which may be none, and the revision with which to go on.
     /// - Throws: ``KeyValueError/Code/compacted`` if `start` is below the compacted revision.
     public func events(
         in span: KeySpan, from start: Revision, withPrevious: Bool, cutAt bytes: Int
-    ) throws(KeyValueError) -> (events: [KeyValueEvent], next: Revision) {
+    ) throws(KeyValueError) -> EventPage {
         var found = [KeyValueEvent]()
         var page = EventPage(next: start)
         repeat {
@@ -94,6 +103,6 @@ extension KeyValueMachine {
                 maxBytes: page.skipped > 0 ? 0 : bytes)
             if found.isEmpty { found = page.events } else { found += page.events }
         } while page.skipped > 0
-        return (found, page.next)
+        return EventPage(events: found, next: page.next)
     }
 }

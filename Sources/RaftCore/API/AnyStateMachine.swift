@@ -1,6 +1,6 @@
 /// A state machine of any type whose commands and outputs are bytes. Daemons use it for the state machine that their
 /// settings name.
-public struct AnyStateMachine: StateMachine, MachineWrapper {
+public struct AnyStateMachine: StreamingStateMachine, MachineWrapper {
     private var machine: any StateMachine
 
     /// Wraps a state machine.
@@ -45,13 +45,7 @@ public struct AnyStateMachine: StateMachine, MachineWrapper {
         return isAnswered ? answer : nil
     }
 
-    public func stream(_ cursor: [UInt8], after wakeUp: StreamWakeUp) throws -> StreamPart<[UInt8], [UInt8]> {
-        try machine.stream(encoded: cursor, after: wakeUp)
-    }
-
-    public var streamPosition: Int64 { machine.streamPosition }
-
-    public func changedKeys(after position: Int64) -> [[UInt8]]? { machine.changedKeys(after: position) }
+    public func makeStreamSet() -> any StreamSet<Self> { machine.makeEncodedStreamSet() }
 
     public mutating func advance(to entry: EntryPosition) { machine.advance(to: entry) }
 
@@ -73,11 +67,29 @@ public struct AnyStateMachine: StateMachine, MachineWrapper {
     public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
 }
 
+/// The streams of a wrapped state machine, with encoded cursors and answers.
+private struct EncodedStreams<Wrapped: StateMachine>: StreamSet {
+    var streams: any StreamSet<Wrapped>
+
+    mutating func nextPart(
+        of id: StreamID, at cursor: [UInt8], in machine: AnyStateMachine, isIdle: Bool
+    ) throws -> StreamPart<[UInt8], [UInt8]> {
+        try streams.nextPart(
+            of: id, at: Wrapped.query(in: cursor), in: machine.unwrapped(as: Wrapped.self), isIdle: isIdle
+        )
+        .encoded(for: Wrapped.self)
+    }
+
+    mutating func advance(to machine: AnyStateMachine) -> [StreamID] {
+        (try? machine.unwrapped(as: Wrapped.self)).map { streams.advance(to: $0) } ?? []
+    }
+
+    mutating func close(_ id: StreamID) { streams.close(id) }
+}
+
 extension StateMachine {
-    /// Returns the encoded part that follows an encoded cursor.
-    fileprivate func stream(encoded cursor: [UInt8], after wakeUp: StreamWakeUp) throws -> StreamPart<[UInt8], [UInt8]>
-    {
-        try stream(Self.query(in: cursor), after: wakeUp).encoded(for: Self.self)
+    fileprivate func makeEncodedStreamSet() -> any StreamSet<AnyStateMachine> {
+        EncodedStreams<Self>(streams: makeOwnOrDefaultStreamSet())
     }
 
     /// Returns the query that a client has encoded.

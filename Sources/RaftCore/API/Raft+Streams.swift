@@ -15,12 +15,26 @@ extension Raft {
     }
 
     /// Callback variant of ``stream(_:_:)``.
-    /// - Parameter hasRoom: Returns whether the reader can take an answer now: see `NodeStream`.
+    /// - Parameter hasRoom: Returns whether the reader can take an answer now: see `OpenStream`.
     package func openStream(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable,
         hasRoom: @escaping @Sendable () -> Bool = { true }
     ) -> NodeStream<Machine> {
-        let stream = NodeStream<Machine>(query, in: driver.applyQueue.streams, hasRoom: hasRoom)
+        begin(NodeStream<Machine>(query, in: driver.applyQueue.streams, hasRoom: hasRoom), guarantee)
+    }
+
+    public func observe<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value?
+    ) -> RaftStream<Value> {
+        RaftStream { [self] in
+            RaftStream.Source(begin(OpenStream(observing: body, in: driver.applyQueue.streams), guarantee))
+        }
+    }
+
+    /// Begins a stream as soon as the state is recent enough.
+    private func begin<Cursor, Answer>(
+        _ stream: OpenStream<Machine, Cursor, Answer>, _ guarantee: ReadGuarantee
+    ) -> OpenStream<Machine, Cursor, Answer> {
         read(
             guarantee,
             completion: { result in

@@ -24,6 +24,17 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value
 
+    /// Returns the results of `body`, which gets the state now and after each batch of commands. Nil is left out.
+    ///
+    /// The closure runs between two batches, which wait for it, so it must be fast and must not call the node. In
+    /// return, a nil result wakes no other thread and keeps no copy of the state. The closure runs only while the
+    /// reader waits for a result; ``RaftStream/requestProgress()`` has it run again. An error ends the stream with a
+    /// refusal.
+    /// - Parameter guarantee: how fresh the first state must be.
+    func observe<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value?
+    ) -> RaftStream<Value>
+
     /// The outputs of the commands that this node applies from now on. Each use of this property begins a new sequence.
     var outputs: RaftOutputs<Machine.Output> { get }
 

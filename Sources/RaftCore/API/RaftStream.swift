@@ -47,8 +47,7 @@ public final class RaftStream<Answer: Sendable>: AsyncSequence, Sendable {
 
     /// Asks the state machine for an answer although no change has concerned the stream.
     ///
-    /// If the stream waits, the state machine gets ``StreamWakeUp/idle``, and decides whether it answers. Any task may
-    /// call this.
+    /// A ``StreamSet`` decides whether it answers. Any task may call this.
     public func requestProgress() {
         if case .open(let source) = phase.withLock({ $0 }) { source.requestProgress() }
     }
@@ -107,7 +106,7 @@ public final class RaftStream<Answer: Sendable>: AsyncSequence, Sendable {
 
 extension RaftStream.Source {
     /// Creates the source for a stream of this process.
-    package init<Machine>(_ stream: NodeStream<Machine>) where Machine.Answer == Answer {
+    package init<Machine, Cursor>(_ stream: OpenStream<Machine, Cursor, Answer>) {
         self.init(
             next: {
                 while true {

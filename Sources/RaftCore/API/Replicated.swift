@@ -125,6 +125,12 @@ extension TypedMachine: RaftNode where Machine: StateMachine, Bytes: RaftNode {
         try await bytes.read(guarantee) { try $0.unwrapped(as: Machine.self).withReader(body) }
     }
 
+    func observe<Value: Sendable>(
+        _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value?
+    ) -> RaftStream<Value> {
+        bytes.observe(guarantee) { try $0.unwrapped(as: Machine.self).withReader(body) }
+    }
+
     var outputs: RaftOutputs<Machine.Output> { bytes.outputs.converted { try Self.output(in: $0) } }
 
     var leadership: AsyncStream<RaftLeadership> { bytes.leadership }

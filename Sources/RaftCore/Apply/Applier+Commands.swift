@@ -111,7 +111,6 @@ extension Applier {
                     if let proposal { succeed(proposal, output, at: index) }
                 }
             }
-            if streams.hasWaiting, stored == nil { streams.applied(to: machine) }
         } catch {
             try endWithoutOutput(error, at: index, proposal, of: call)
         }

@@ -43,7 +43,6 @@ extension Applier {
     /// Goes on with the restored state.
     func install(_ restoration: Restoration) {
         state.replicated = stateKind.install(restoration, in: &machine)
-        streams.stateReplaced()
         refusals.forget(through: state.applied)
         do { try stateKind.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
         gauge.show(state.sessions)

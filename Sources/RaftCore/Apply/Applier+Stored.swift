@@ -59,7 +59,6 @@ extension Applier {
         // Before the answers, so that the next command of a caller finds the result.
         if let next = stored.nextMeasurement, now >= next { measureDisk(mayRelease: !stored.isShort) }
         if end == .digest { beginDigest(at: state.replicated.last) }
-        streams.stateReplaced()
         defer { stored.sendAnswers() }
         guard end == .libraryChanged else { return }
         try finishLibraryChange()

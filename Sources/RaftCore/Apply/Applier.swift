@@ -402,10 +402,13 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         }
     }
 
-    /// Shows the outputs of the applied entries, and the next timer.
+    /// Shows the outputs of the applied entries and the next timer, and serves the streams.
     func endBatch() {
         if state.collectsOutputs { outputs.publish() }
         if release.usesTime { showTimer() }
+        guard streams.isActive else { return }
+        streams.batchApplied(to: machine)
+        state.budget.record(at: now)
     }
 
     /// Not inlined, because its callers would look up the timer's type also for a state machine without one.

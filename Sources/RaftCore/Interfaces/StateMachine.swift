@@ -83,26 +83,6 @@ public protocol StateMachine: StateMachineCodec {
     /// twice: let ``apply(_:)`` decide from the entry's time what is due.
     var nextTimer: CommandTimer<Command>? { get }
 
-    // MARK: Streams
-
-    /// Returns the next part of a stream: see <doc:/RaftCore/Streams>. Default: the answer to `cursor`, now and after
-    /// each command.
-    ///
-    /// Runs between two commands, which wait for it. So keep a part small, and go on with ``StreamWait/nothing``.
-    /// - Throws: any error, to end the stream with a refusal.
-    func stream(_ cursor: Query, after wakeUp: StreamWakeUp) throws -> StreamPart<Query, Answer>
-
-    /// The position of the state in its own history, such as a revision. Default: 0.
-    ///
-    /// The node only passes it back, in ``StreamWakeUp/changed(after:)`` and to ``changedKeys(after:)``.
-    var streamPosition: Int64 { get }
-
-    /// Returns the keys that the last command has changed, or nil if it may have changed any. Default: nil.
-    ///
-    /// Called after each command that is not refused, and only while streams wait.
-    /// - Parameter position: ``streamPosition`` before the command.
-    func changedKeys(after position: Int64) -> [[UInt8]]?
-
     // MARK: Applying
 
     /// Whether applying a command takes only microseconds, so that it may run on the driver's queue. Default: false.

@@ -9,14 +9,14 @@
 ///
 /// | calls | thread |
 /// |---|---|
-/// | `withReader(_:)`, `answer(_:)`, `stream(_:after:)` | up to 16 threads that may block, beside all other calls |
+/// | `withReader(_:)`, `answer(_:)`, a ``StreamSet`` | up to 16 threads that may block, beside all other calls |
 /// | ``problems`` | any thread, beside all other calls |
 /// | the methods of a ``SnapshotView`` | threads that may block, beside all other calls |
 /// | all others | one call at a time, on threads that may block |
 ///
 /// The calls of the first row must see whole commits only, so `answer` uses ``StateMachine/withReader(_:)``. Streams
 /// are asked again after each commit. ``StateMachine/snapshot()`` is called between two transactions, and its view must
-/// keep that state while later ones commit. `restore(from:)` and `changedKeys(after:)` are not used.
+/// keep that state while later ones commit. `restore(from:)` is not used.
 ///
 /// Throw a ``StorageError`` with the code `full` or `locked` if the same call may succeed later. The node then calls
 /// ``rollback()``, and tries the batch again.

@@ -2,19 +2,14 @@ import RaftMembership
 
 // Connects the streams to a running node.
 extension StreamHub {
-    /// The time after which commands go on although more streams are due, in nanoseconds.
-    private static var longestTurn: UInt64 { 500_000 }
-
     /// Creates the hub of a node. Each turn is a read, which waits behind the entries that are committed by then.
     convenience init<Machine: StateMachine>(for machine: Machine.Type, isStored: Bool, on host: NodeHost) {
-        self.init { [mailbox = host.mailbox, environment = host.environment] hub in
+        self.init(isStored: isStored, clock: host.environment.readClock) { [mailbox = host.mailbox] hub in
             let turn = CallbackRead<Machine>(
                 .anyAge, mayAskLeader: true,
                 completion: { result in
                     switch result {
-                    case .success(let machine):
-                        let end = environment.now() + Self.longestTurn
-                        hub.serve(machine, isStored: isStored) { environment.now() < end }
+                    case .success(let machine): hub.serve(machine)
                     case .failure(let error): hub.endAll(error)
                     }
                 })

@@ -2,44 +2,64 @@ import Synchronization
 
 /// The meeting point of a state machine and the readers of its streams.
 ///
-/// Readers call it from any thread. The owner of the state machine reports each command, and calls `serve` between two
-/// commands. A stream is asked and begins to wait within one such call, so it cannot miss a change. A state on disk is
-/// served on another thread instead, and calls `stateReplaced` after each commit.
+/// Readers call it from any thread. The owner of the state machine calls `batchApplied` after each batch of commands,
+/// and `serve` when the hub has requested a turn. Both run between two batches, so a stream cannot miss a change. A
+/// state on disk is served only in turns, which run on another thread.
 package final class StreamHub: Sendable {
     /// The maximum number of open streams.
     package static let limit = 100_000
-    /// The maximum number of parts in one call of `serve`.
-    private static let partsInTurn = 128
+    /// The number of parts, and the time in nanoseconds, after which commands go on although more streams are due.
+    private static let longestTurn: (parts: Int, time: UInt64) = (128, 500_000)
 
     private struct State: ~Copyable {
-        var table = StreamTable<any StreamReader>()
+        var table = StreamTable()
         var lastID: StreamID = 0
         var isTurnRequested = false
-        /// The number of calls of `stateReplaced`.
-        var replacements = 0
+        var isServing = false
+        /// Whether the state has changed since streams were last served.
+        var hasChanged = false
+        /// The `LockedSet` of the state machine; nil until streams are first served.
+        var set: (any AnyObject & Sendable)?
+    }
+
+    /// The state machine's set, with a lock of its own, so that readers do not wait while a part is made.
+    private final class LockedSet<Machine: StateMachine>: Sendable {
+        let streams: Mutex<any StreamSet<Machine>>
+
+        init(of machine: Machine) { streams = Mutex(machine.makeOwnOrDefaultStreamSet()) }
     }
 
     private let state = Mutex(State())
-    // Copies of the table's state, which each command and each turn of the driver read without the lock.
+    // Copies of the table's state, which each batch and each turn of the driver read without the lock.
     private let openCount = Atomic<Int>(0)
-    private let isWaiting = Atomic<Bool>(false)
-    /// The state machine's `streamPosition` before the next command. It is kept only while streams wait.
-    private let position = Atomic<Int64>(0)
+    private let isInUse = Atomic<Bool>(false)
+    private let isStored: Bool
+    private let clock: (@Sendable () -> UInt64)?
     private let requestTurn: @Sendable (StreamHub) -> Void
 
-    /// - Parameter requestTurn: Has `serve` called soon. It must not call it itself.
-    package init(requestTurn: @escaping @Sendable (StreamHub) -> Void) { self.requestTurn = requestTurn }
+    /// - Parameters:
+    ///   - isStored: Whether the state is on disk.
+    ///   - clock: Returns the time in nanoseconds. Without it, a turn lasts until no stream is due.
+    ///   - requestTurn: Has `serve` called soon.
+    package init(
+        isStored: Bool = false, clock: (@Sendable () -> UInt64)? = nil,
+        requestTurn: @escaping @Sendable (StreamHub) -> Void
+    ) {
+        self.isStored = isStored
+        self.clock = clock
+        self.requestTurn = requestTurn
+    }
 
     /// The number of open streams.
     package var count: Int { openCount.load(ordering: .relaxed) }
 
-    /// Changes the table, and requests a turn if that has made a stream due.
+    /// Changes the state, and requests a turn if that has made one necessary.
     private func change<Value: Sendable>(_ body: (inout State) -> Value) -> Value {
         let (value, needsTurn) = state.withLock { state in
             let value = body(&state)
             openCount.store(state.table.count, ordering: .relaxed)
-            isWaiting.store(state.table.hasWaiting, ordering: .relaxed)
-            let needsTurn = state.table.hasDue && !state.isTurnRequested
+            isInUse.store(state.table.count > 0 || state.table.hasClosed, ordering: .relaxed)
+            let needsTurn = (state.table.hasDue || state.hasChanged) && !state.isTurnRequested && !state.isServing
             if needsTurn { state.isTurnRequested = true }
             return (value, needsTurn)
         }
@@ -57,76 +77,88 @@ package final class StreamHub: Sendable {
     }
 
     /// Adds a stream, or returns false if too many are open.
-    func add(_ reader: any StreamReader, as id: StreamID) -> Bool {
+    func add(_ stream: any StreamReader, as id: StreamID) -> Bool {
         change { state in
             guard state.table.count < Self.limit else { return false }
-            state.table.add(reader, as: id)
+            state.table.add(stream, as: id)
             return true
         }
     }
 
     func begin(_ id: StreamID) { change { $0.table.begin(id) } }
     func want(_ id: StreamID) { change { $0.table.want(id) } }
-    func requestProgress(_ id: StreamID) { change { $0.table.requestProgress(id) } }
-    func remove(_ id: StreamID) { _ = change { $0.table.remove(id) } }
+    func requestProgress(_ id: StreamID) { change { $0.table.wake(id, for: .progress) } }
+    func remove(_ id: StreamID) { change { $0.table.remove(id) } }
 
     // MARK: The owner of the state machine
 
-    /// Whether a stream waits for a command. If not, the owner need not call `applied`.
-    package var hasWaiting: Bool { isWaiting.load(ordering: .relaxed) }
+    /// Whether the hub has work after a batch. If not, the owner need not call `batchApplied`.
+    package var isActive: Bool { isInUse.load(ordering: .relaxed) }
 
-    /// Wakes the streams that the last command of `machine` concerns.
+    /// Serves the streams after a batch of commands, or after a snapshot has replaced the state.
     @inline(never)
-    package func applied(to machine: some StateMachine) {
-        let before = position.load(ordering: .relaxed)
-        position.store(machine.streamPosition, ordering: .relaxed)
-        let keys = machine.changedKeys(after: before)
-        change { $0.table.wake(concernedBy: keys, as: .changed(after: before)) }
+    package func batchApplied(to machine: some StateMachine) {
+        guard !isStored else { return change { $0.hasChanged = true } }
+        makeParts(from: machine) { $0.hasChanged = true }
     }
 
-    /// Wakes all streams, because a snapshot or a commit has replaced the state. Nothing concerned them before.
-    package func stateReplaced() {
-        let before = position.load(ordering: .relaxed)
-        change { state in
-            state.replacements += 1
-            state.table.wake(concernedBy: nil, as: .changed(after: before))
+    /// Serves the streams in the turn that the hub has requested.
+    package func serve(_ machine: some StateMachine) { makeParts(from: machine) { $0.isTurnRequested = false } }
+
+    /// Wakes the streams that have something new, and makes a part for each one that is due, while there is time.
+    private func makeParts<Machine: StateMachine>(from machine: Machine, after prepare: (inout State) -> Void) {
+        let (locked, closed) = state.withLock { state in
+            prepare(&state)
+            state.isServing = true
+            if exchange(&state.hasChanged, with: false) { state.table.wakeAfterBatch() }
+            let locked = state.set ?? LockedSet(of: machine)
+            state.set = locked
+            // More than a turn can open, but not all at once, which could take too long.
+            return (locked, state.table.popClosed(atMost: 2 * Self.longestTurn.parts))
         }
-    }
-
-    /// Asks `machine` for a part of each stream that is due, and requests another turn if some are left.
-    /// - Parameters:
-    ///   - isStored: Whether the state is on disk. A commit is then visible before this hub learns of it, so the hub
-    ///     cannot promise that nothing has concerned a stream.
-    ///   - hasTime: Called after each part. Commands wait while this function runs, unless the state is on disk.
-    package func serve<Machine: StateMachine>(
-        _ machine: Machine, isStored: Bool = false, while hasTime: () -> Bool = { true }
-    ) {
-        if !isStored { position.store(machine.streamPosition, ordering: .relaxed) }
-        for _ in 0..<Self.partsInTurn {
-            let (due, replacements) = state.withLock { ($0.table.takeDue(), $0.replacements) }
-            guard let (id, reader, wakeUp) = due else { break }
-            // Safe: a hub has only streams of its own state machine. A checked cast would look up the type at run time.
-            let stream = unsafeDowncast(reader as AnyObject, to: NodeStream<Machine>.self)
-            stream.ask(machine, after: isStored ? .unknown : wakeUp) { wait in
-                change { state in
-                    guard let wait else { return state.table.putBack(id, wakeUp) }
-                    state.table.finish(id, waitingFor: wait)
-                    // The answer may be from before a commit that found this stream not waiting yet.
-                    if state.replacements != replacements { state.table.wake(concernedBy: nil, as: .unknown) }
+        // Safe, here and below: a hub has only one state machine. A checked cast would look up the type at run time.
+        unsafeDowncast(locked, to: LockedSet<Machine>.self).streams.withLock { set in
+            for id in closed { set.close(id) }
+            let woken = set.advance(to: machine)
+            if !woken.isEmpty { state.withLock { for id in woken { $0.table.wake(id, for: .triggered) } } }
+            let start = clock?() ?? 0
+            var parts = 0
+            while let (id, stream, reason) = popDue() {
+                let trigger = unsafeDowncast(stream as AnyObject, to: MachineStream<Machine>.self)
+                    .makePart(from: machine, in: &set, isIdle: reason == .progress)
+                state.withLock { state in
+                    if let trigger {
+                        state.table.setTrigger(trigger, of: id)
+                    } else {
+                        state.table.wake(id, for: reason)
+                    }
                 }
+                parts += 1
+                guard let clock, parts == Self.longestTurn.parts || clock() >= start + Self.longestTurn.time else {
+                    continue
+                }
+                return change { $0.isServing = false }
             }
-            guard hasTime() else { break }
         }
-        change { $0.isTurnRequested = false }
+    }
+
+    /// Returns the next stream that is due, or ends the turn.
+    private func popDue() -> (id: StreamID, stream: any StreamReader, reason: StreamTable.Reason)? {
+        change { state in
+            let due = state.table.popDue()
+            state.isServing = due != nil
+            return due
+        }
     }
 
     /// Ends all streams with `error`. New ones may be opened afterwards.
     package func endAll(_ error: RaftError) {
-        let readers = change { state in
+        let streams = change { state in
             state.isTurnRequested = false
+            state.hasChanged = false
             return state.table.removeAll()
         }
-        for reader in readers { reader.end(error) }
+        for stream in streams { stream.end(error) }
     }
 }
 

@@ -161,7 +161,7 @@ final class ConnectionStreams {
         let isLast = ending?.remove(number) != nil
         if !isLast, part.answer == nil, part.next != nil, part.next == entry.cursor {
             // The client would learn nothing, so its request goes on waiting.
-            guard part.wait == .nothing else { return ask(number) }
+            guard part.trigger == .immediate else { return ask(number) }
             blocked.append(number)
             return unsent.hasFairRoom ? retry() : planCheck()
         }

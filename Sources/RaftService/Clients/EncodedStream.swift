@@ -1,13 +1,13 @@
 package import RaftCore
 
-/// A stream of any state machine, with encoded answers and cursors. `NodeStream` describes the functions.
+/// A stream of any state machine, with encoded answers and cursors. `OpenStream` describes the functions.
 package protocol EncodedStream: Sendable {
     func nextEncoded(_ completion: @escaping @Sendable (Result<StreamPart<[UInt8], [UInt8]>, RaftError>) -> Void)
     func requestProgress()
     func close()
 }
 
-extension NodeStream: EncodedStream {
+extension OpenStream: EncodedStream where Cursor == Machine.Query, Answer == Machine.Answer {
     package func nextEncoded(
         _ completion: @escaping @Sendable (Result<StreamPart<[UInt8], [UInt8]>, RaftError>) -> Void
     ) {

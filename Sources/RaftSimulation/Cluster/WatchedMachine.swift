@@ -41,7 +41,7 @@ struct WatchedState<Machine: StateMachine>: Sendable {
 }
 
 /// The user's state machine with an observer. Its state is in memory, or in a `SimulatedStore`.
-struct WatchedMachine<Machine: StateMachine>: StateMachine, MachineWrapper {
+struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, MachineWrapper {
     private var memory: WatchedState<Machine>
     var store: SimulatedStore<Machine>?
     let release: MachineRelease
@@ -136,13 +136,7 @@ extension WatchedMachine {
 
     func answer(_ query: Query) throws -> Answer { try visible.machine.answer(query) }
 
-    func stream(_ cursor: Query, after wakeUp: StreamWakeUp) throws -> StreamPart<Query, Answer> {
-        try visible.machine.stream(cursor, after: wakeUp)
-    }
-
-    var streamPosition: Int64 { (store?.committed ?? memory).machine.streamPosition }
-
-    func changedKeys(after position: Int64) -> [[UInt8]]? { machine.changedKeys(after: position) }
+    func makeStreamSet() -> any StreamSet<Self> { WatchedStreams(inner: machine.makeOwnOrDefaultStreamSet()) }
 
     static func encodeQuery(_ query: Query, into bytes: inout [UInt8]) throws {
         try Machine.encodeQuery(query, into: &bytes)
@@ -155,6 +149,21 @@ extension WatchedMachine {
     }
 
     static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> Answer { try Machine.decodeAnswer(bytes) }
+}
+
+private struct WatchedStreams<Inner: StateMachine>: StreamSet {
+    var inner: any StreamSet<Inner>
+
+    mutating func nextPart(
+        of id: StreamID, at cursor: Inner.Query, in watched: WatchedMachine<Inner>, isIdle: Bool
+    ) throws -> StreamPart<Inner.Query, Inner.Answer> {
+        try inner.nextPart(of: id, at: cursor, in: watched.visible.machine, isIdle: isIdle)
+    }
+
+    mutating func advance(to watched: WatchedMachine<Inner>) -> [StreamID] {
+        inner.advance(to: watched.visible.machine)
+    }
+    mutating func close(_ id: StreamID) { inner.close(id) }
 }
 
 private struct WatchedView: SnapshotView {

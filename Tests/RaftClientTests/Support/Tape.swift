@@ -1,7 +1,7 @@
 import RaftCore
 
 /// A state machine that keeps all its commands. A stream's cursor is a position, and each part has one line.
-struct Tape: StateMachine, Codable {
+struct Tape: StreamingStateMachine, Codable {
     var lines: [String] = []
 
     var isInline: Bool { true }
@@ -16,9 +16,14 @@ struct Tape: StateMachine, Codable {
         return lines[position]
     }
 
-    func stream(_ position: Int, after wakeUp: StreamWakeUp) throws -> StreamPart<Int, String> {
-        guard position < lines.count else { return StreamPart(nil, next: position) }
-        let line = try answer(position)
-        return StreamPart(line, next: line == "end" ? nil : position + 1, waitingFor: .nothing)
+    func makeStreamSet() -> any StreamSet<Self> { Streams() }
+
+    private struct Streams: StreamSet {
+        func nextPart(of id: StreamID, at position: Int, in tape: Tape, isIdle: Bool) throws -> StreamPart<Int, String>
+        {
+            guard position < tape.lines.count else { return StreamPart(nil, next: position) }
+            let line = try tape.answer(position)
+            return StreamPart(line, next: line == "end" ? nil : position + 1, trigger: .immediate)
+        }
     }
 }

@@ -5,30 +5,44 @@ import Testing
 
 @Suite("The streams of a state machine")
 struct StreamHubTests {
-    /// A state machine whose command is a changed key. A stream waits for the key in its query, and gets the wake-ups.
-    private struct Keys: StateMachine {
-        var last: UInt8 = 0
-        var streamPosition: Int64 = 0
+    /// A state machine whose command is a changed key. A stream waits for the key in its query.
+    private struct Keys: StreamingStateMachine {
+        var changes: [UInt8] = []
 
-        mutating func apply(_ key: UInt8) {
-            last = key
-            streamPosition += 1
-        }
+        mutating func apply(_ key: UInt8) { changes.append(key) }
         func answer(_ key: UInt8) -> String { "" }
-        func changedKeys(after position: Int64) -> [[UInt8]]? { [[last]] }
-
-        func stream(_ key: UInt8, after wakeUp: StreamWakeUp) throws -> StreamPart<UInt8, String> {
-            switch key {
-            case Self.endless: StreamPart("more", next: key, waitingFor: .nothing)
-            case Self.single: StreamPart("last", next: nil)
-            case Self.refused: throw CommandRefused("no such key")
-            default: StreamPart("\(wakeUp)", next: key, waitingFor: .key([key]))
-            }
-        }
+        func makeStreamSet() -> any StreamSet<Self> { Streams() }
 
         static let endless: UInt8 = 100
         static let single: UInt8 = 101
         static let refused: UInt8 = 102
+        /// A stream that waits for any batch, and gets the number of streams in the set.
+        static let census: UInt8 = 103
+    }
+
+    private struct Streams: StreamSet {
+        private var keys: [StreamID: UInt8] = [:]
+        private var seen = 0
+
+        mutating func nextPart(
+            of id: StreamID, at key: UInt8, in machine: Keys, isIdle: Bool
+        ) throws -> StreamPart<UInt8, String> {
+            keys[id] = key
+            switch key {
+            case Keys.endless: return StreamPart("more", next: key, trigger: .immediate)
+            case Keys.single: return StreamPart("last", next: nil)
+            case Keys.refused: throw CommandRefused("no such key")
+            case Keys.census: return StreamPart("\(keys.count) streams", next: key)
+            default: return StreamPart(isIdle ? "idle" : "at \(machine.changes.count)", next: key, trigger: .wakeUp)
+            }
+        }
+
+        mutating func advance(to machine: Keys) -> [StreamID] {
+            let new = machine.changes[exchange(&seen, with: machine.changes.count)...]
+            return keys.filter { new.contains($0.value) }.keys.sorted()
+        }
+
+        mutating func close(_ id: StreamID) { keys[id] = nil }
     }
 
     /// A reader that keeps what it gets.
@@ -61,32 +75,35 @@ struct StreamHubTests {
         private let machine = Mutex(Keys())
 
         private final class Counter: Sendable {
-            let value = Atomic(0)
+            let value = Atomic<UInt64>(0)
         }
 
-        init() { hub = StreamHub { [turns] _ in turns.value.add(1, ordering: .relaxed) } }
+        /// - Parameter partTime: The nanoseconds that pass with each look at the clock.
+        init(isStored: Bool = false, partTime: UInt64 = 0) {
+            let time = Counter()
+            hub = StreamHub(isStored: isStored, clock: { time.value.add(partTime, ordering: .relaxed).newValue }) {
+                [turns] _ in turns.value.add(1, ordering: .relaxed)
+            }
+        }
 
-        var requestedTurns: Int { turns.value.load(ordering: .relaxed) }
+        var requestedTurns: UInt64 { turns.value.load(ordering: .relaxed) }
 
+        /// Applies one batch.
         func apply(_ keys: UInt8...) {
             machine.withLock { machine in
-                for key in keys {
-                    machine.apply(key)
-                    if hub.hasWaiting { hub.applied(to: machine) }
-                }
+                for key in keys { machine.apply(key) }
+                if hub.isActive { hub.batchApplied(to: machine) }
             }
         }
 
         /// Runs the turns that were requested.
-        func serve(while hasTime: () -> Bool = { true }) {
-            for _ in 0..<turns.value.exchange(0, ordering: .relaxed) {
-                hub.serve(machine.withLock { $0 }, while: hasTime)
-            }
+        func serve() {
+            for _ in 0..<turns.value.exchange(0, ordering: .relaxed) { hub.serve(machine.withLock { $0 }) }
         }
 
         /// Opens a stream whose reader wants the first part.
         func open(_ key: UInt8, hasRoom: @escaping @Sendable () -> Bool = { true }) -> Reader {
-            let reader = Reader(NodeStream(key, in: hub, hasRoom: hasRoom))
+            let reader = Reader(NodeStream<Keys>(key, in: hub, hasRoom: hasRoom))
             reader.stream.begin()
             reader.want()
             return reader
@@ -96,7 +113,7 @@ struct StreamHubTests {
         func waiting(for key: UInt8) -> Reader {
             let reader = open(key)
             serve()
-            #expect(reader.take() == ["unknown"])
+            #expect(reader.take().count == 1)
             return reader
         }
     }
@@ -105,79 +122,94 @@ struct StreamHubTests {
 
     @Test("A stream is not asked before its node has confirmed that its state is recent")
     func beginning() {
-        let reader = Reader(NodeStream(1, in: node.hub))
+        let reader = Reader(NodeStream<Keys>(1, in: node.hub))
         reader.want()
         reader.stream.requestProgress()
         node.serve()
         #expect(reader.take().isEmpty)
         reader.stream.begin()
         node.serve()
-        #expect(reader.take() == ["unknown"])
+        #expect(reader.take() == ["at 0"])
     }
 
-    @Test("Changes of other keys request no turn, and the wake-up tells the position up to which they go")
+    @Test("A batch serves the streams that it concerns, once and without a turn")
     func otherKeys() {
-        node.apply(9, 9)
         let reader = node.waiting(for: 1)
-        reader.want()
+        let any = node.waiting(for: Keys.census)
+        for reader in [reader, any] { reader.want() }
         node.apply(2, 3, 4)
-        #expect(node.requestedTurns == 0)
+        #expect(reader.take().isEmpty && any.take() == ["2 streams"])
         node.apply(1, 2, 1)
-        node.serve()
-        #expect(reader.take() == ["changed(after: 5)"])
+        #expect(reader.take() == ["at 6"] && node.requestedTurns == 0)
     }
 
-    @Test("A reader that wants no part is not asked for, and later learns of the first change that it has missed")
+    @Test("A reader that wants no part is not asked for, and later learns that it has missed a change")
     func slowReader() {
         let slow = node.waiting(for: 1)
         let quick = node.waiting(for: 1)
-        node.apply(2)
         for position in 1...3 {
             quick.want()
             node.apply(1)
-            node.serve()
-            #expect(quick.take() == ["changed(after: \(position))"])
+            #expect(quick.take() == ["at \(position)"])
         }
         slow.stream.requestProgress()
         #expect(node.requestedTurns == 0 && slow.take().isEmpty)
         slow.want()
         node.serve()
-        #expect(slow.take() == ["changed(after: 1)"])
+        #expect(slow.take() == ["at 3"])
     }
 
     @Test("A request for progress is idle only if no change comes before the stream is asked")
     func progress() {
         let reader = node.waiting(for: 1)
-        for (key, wakeUp) in [(2, "idle"), (1, "changed(after: 1)"), (2, "idle")] as [(UInt8, String)] {
+        for (key, answer) in [(2, "idle"), (1, "at 2"), (2, "idle")] as [(UInt8, String)] {
             reader.want()
             reader.stream.requestProgress()
             node.apply(key)
             node.serve()
-            #expect(reader.take() == [wakeUp])
+            #expect(reader.take() == [answer])
         }
     }
 
-    @Test("A snapshot wakes all streams with the position before it, but keeps that of an earlier change")
-    func snapshot() {
-        let idle = node.waiting(for: 1)
-        let woken = node.waiting(for: 2)
-        node.apply(3, 2)
-        idle.stream.requestProgress()
-        node.hub.stateReplaced()
-        for reader in [idle, woken] { reader.want() }
+    @Test("An observer's nil does not reach its reader, and a request for progress meanwhile is not lost")
+    func observer() {
+        let results = Mutex<[Int?]>([])
+        let opened = Mutex<OpenStream<Keys, Void, Int>?>(nil)
+        let stream = OpenStream<Keys, Void, Int>(
+            observing: { keys in
+                guard keys.changes.last == 1 else { return nil }
+                guard let stream = opened.withLock({ $0.take() }) else { return keys.changes.count }
+                stream.requestProgress()
+                return nil
+            }, in: node.hub)
+        defer { stream.close() }
+        opened.withLock { $0 = stream }
+        stream.begin()
+        stream.next { result in results.withLock { $0.append(try? result.get().answer) } }
         node.serve()
-        #expect(idle.take() == ["changed(after: 2)"] && woken.take() == ["changed(after: 1)"])
+        node.apply(2)
+        #expect(results.withLock { $0.isEmpty })
+        node.apply(1)
+        #expect(results.withLock { $0 } == [2])
     }
 
-    @Test("A state on disk gets no promise, because it may show a commit of which the hub has not heard yet (C13)")
+    @Test("A state on disk is served only in turns, and a commit during a part brings another one (C13)")
     func stored() {
-        let idle = node.waiting(for: 1)
-        let woken = node.waiting(for: 2)
-        node.apply(2)
-        idle.stream.requestProgress()
-        for reader in [idle, woken] { reader.want() }
-        node.hub.serve(Keys(), isStored: true)
-        #expect(idle.take() == ["unknown"] && woken.take() == ["unknown"])
+        let node = Node(isStored: true)
+        let commits = Atomic(true)
+        let reader = node.open(Keys.census) {
+            if commits.exchange(false, ordering: .relaxed) { node.apply(1) }
+            return true
+        }
+        node.serve()
+        reader.want()
+        #expect(reader.take().count == 1)
+        node.serve()
+        reader.want()
+        node.apply(1)
+        #expect(reader.take().count == 1)
+        node.serve()
+        #expect(reader.take().count == 1 && node.requestedTurns == 0)
     }
 
     @Test("Without room the state machine is not asked, and the wake-up is kept")
@@ -191,19 +223,20 @@ struct StreamHubTests {
             reader.want()
             node.serve()
         }
-        #expect(reader.take() == ["unknown", "no answer", "changed(after: 1)"])
+        #expect(reader.take() == ["at 0", "no answer", "at 2"])
     }
 
-    @Test("Streams take turns, and a turn ends when its time is over")
+    @Test("Streams take turns, and a turn ends when its time is over (P6)")
     func turns() {
+        let node = Node(partTime: 500_000)
         let busy = node.open(Keys.endless)
         let other = node.open(1)
-        node.serve { false }
+        node.serve()
         #expect(busy.take() == ["more"] && other.take().isEmpty)
         busy.want()
-        node.serve { false }
-        #expect(busy.take().isEmpty && other.take() == ["unknown"])
-        node.serve { false }
+        node.apply(9)
+        #expect(busy.take().isEmpty && other.take() == ["at 1"] && node.requestedTurns == 1)
+        node.serve()
         #expect(busy.take() == ["more"] && node.requestedTurns == 0)
     }
 
@@ -216,10 +249,14 @@ struct StreamHubTests {
         #expect(node.hub.count == 1)
         node.hub.endAll(.shutDown)
         let expected = [
-            ["last", "no answer"], ["refused", "refused"], ["unknown", "cancelled"], ["unknown", "stopped"],
+            ["last", "no answer"], ["refused", "refused"], ["at 0", "cancelled"], ["at 0", "stopped"],
         ]
         #expect(readers.map { $0.take() } == expected)
-        #expect(node.hub.count == 0 && !node.hub.hasWaiting)
+        node.apply(1)
+        #expect(node.hub.count == 0 && !node.hub.isActive)
+        let census = node.open(Keys.census)
+        node.serve()
+        #expect(census.take() == ["1 streams"])
     }
 
     @Test("A node refuses streams above its limit")

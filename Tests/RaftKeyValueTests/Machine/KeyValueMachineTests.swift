@@ -164,13 +164,6 @@ struct KeyValueMachineTests {
         #expect(try machine.events(in: .all, from: 99, withPrevious: false).next == 99)
 
         try store.apply(.compact(12))
-        var keys = 0
-        let count = { (_: UnsafeRawBufferPointer) in
-            keys += 1
-            return true
-        }
-        let areWhole = [11, 10].map { store.machine.forEachChangedKey(after: $0, count) }
-        #expect(areWhole == [true, false] && keys == 11)
         let compacted = store.machine
         let error = #expect(throws: KeyValueError.self) {
             try compacted.events(in: .all, from: 11, withPrevious: false)

@@ -68,12 +68,14 @@ struct PlainPutTests {
 
     @Test("Neither a prefetch nor the reuse of dropped history changes the state, or a copy of it (S7)")
     func reuse() throws {
-        var store = try DrivenMachine(KeyValueLimits(historyBytes: 20_000))
+        // Keys are long, because dropped pages are reused only after 4 MiB of others.
+        let padding = [UInt8](repeating: 1, count: 10_000)
+        var store = try DrivenMachine(KeyValueLimits(historyBytes: 2_000_000))
         var reloaded = store
         var copies = [(DrivenMachine, [UInt8])]()
         for number in 0..<1200 {
             let value = [UInt8](repeating: UInt8(number % 256), count: number % 90 == 0 ? 300 : 20)
-            let put = KeyValueCommand.put(key: DrivenMachine.key(number % 7), value: value)
+            let put = KeyValueCommand.put(key: DrivenMachine.key(number % 7) + padding, value: value)
             try put.encoded().withUnsafeBytes { bytes in
                 [bytes, UnsafeRawBufferPointer(rebasing: bytes.prefix(number % 12))].withUnsafeBufferPointer {
                     store.machine._prefetch(encoded: $0)

@@ -35,7 +35,8 @@ struct WorkTests {
             #expect(store.machine.isSlow(.transaction(nested)) == slow.contains(range))
         }
         let error = try #require(throws: CommandRefused.self) {
-            try store.machine.stream(.range(sorted), after: .unknown)
+            var streams = store.machine.makeStreamSet()
+            _ = try streams.nextPart(of: 1, at: .range(sorted), in: store.machine, isIdle: false)
         }
         #expect(DrivenMachine.code(of: error) == .tooManyKeys)
     }

@@ -73,7 +73,7 @@ struct KeyValueSimulationTests {
     }
 
     /// The store with one flaw. It takes no snapshots.
-    struct BrokenStore: KeyValueLike {
+    struct BrokenStore: KeyValueLike, StreamingStateMachine {
         static let usesTime = true
 
         let flaw: Flaw
@@ -106,20 +106,27 @@ struct KeyValueSimulationTests {
             return try store.answer(query)
         }
 
-        func stream(
-            _ cursor: KeyValueQuery, after wakeUp: StreamWakeUp
-        ) throws -> StreamPart<KeyValueQuery, KeyValueAnswer> {
-            var part = try store.stream(cursor, after: wakeUp)
-            if flaw == .skippedEvent, case .watch(.events(_, let last)) = part.answer, last % 7 == 0 {
-                part.answer = nil
+        func makeStreamSet() -> any StreamSet<Self> { Streams(inner: store.makeStreamSet()) }
+
+        private struct Streams: StreamSet {
+            var inner: any StreamSet<KeyValueMachine>
+
+            mutating func nextPart(
+                of id: StreamID, at cursor: KeyValueQuery, in broken: BrokenStore, isIdle: Bool
+            ) throws -> StreamPart<KeyValueQuery, KeyValueAnswer> {
+                var part = try inner.nextPart(of: id, at: cursor, in: broken.store, isIdle: isIdle)
+                if broken.flaw == .skippedEvent, case .watch(.events(_, let last)) = part.answer, last % 7 == 0 {
+                    part.answer = nil
+                }
+                return part
             }
-            return part
-        }
 
-        var streamPosition: Int64 { store.streamPosition }
+            mutating func advance(to broken: BrokenStore) -> [StreamID] {
+                let woken = inner.advance(to: broken.store)
+                return broken.flaw == .missedWakeUp ? [] : woken
+            }
 
-        func changedKeys(after position: Int64) -> [[UInt8]]? {
-            store.changedKeys(after: position).map { flaw == .missedWakeUp ? Array($0.prefix(1)) : $0 }
+            mutating func close(_ id: StreamID) { inner.close(id) }
         }
 
         static func encodeCommand(_ command: KeyValueCommand, into bytes: inout [UInt8]) throws {

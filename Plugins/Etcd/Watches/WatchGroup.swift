@@ -1,0 +1,145 @@
+#if Etcd
+import RaftKeyValue
+
+/// The gateway's side of one of the ``Watchers``: its call, and the options of etcd's API that the store does not know.
+final class Watcher {
+    let request: WatchRequest
+    let owner: WatchGroup
+    /// Its number in ``Watchers``.
+    var key: Watchers.ID = 0
+    /// Whether it is behind, and waits for its turn in its group.
+    var isQueued = false
+
+    /// Its number in its call.
+    var id: Int64 = 0
+    var allowsFragments = false
+    /// Whether it has had events in this interval of progress replies.
+    var hadEvents = false
+    /// The revision of the last event that it has had; 0 before the first one.
+    var lastEventRevision: Revision = 0
+
+    /// - Parameter request: It must have a start.
+    init(_ request: WatchRequest, in owner: WatchGroup) {
+        self.request = request
+        self.owner = owner
+    }
+
+    /// The first revision that the client has asked for.
+    var start: Revision { request.start ?? 0 }
+
+    /// The memory that the watcher counts for.
+    var bytes: Int { 512 + request.span.key.count + request.span.rangeEnd.count }
+}
+
+/// The receiver of the events of a ``WatchGroup``.
+protocol WatchReceiver: AnyObject {
+    /// Handles the events of whole revisions, at least one. The watcher has now had all up to `revision`.
+    func handleEvents(
+        _ events: [KeyValueEvent], through revision: Revision, for watcher: Watcher, in machine: KeyValueMachine)
+    /// Handles the removal of a watcher, because a revision that it needs is compacted or too large.
+    /// - Parameter revision: The first revision that can be watched instead.
+    func handleLoss(of watcher: Watcher, before revision: Revision, in machine: KeyValueMachine)
+    /// Handles the state that ``WatchGroup/askForState()`` has asked for. All watchers that are not behind are at it.
+    func handleState(_ machine: KeyValueMachine)
+}
+
+extension WatchReceiver {
+    func handleState(_ machine: KeyValueMachine) {}
+}
+
+/// The watchers of one call. They advance only while the call has room for replies.
+final class WatchGroup {
+    let call: Call
+    private(set) var receiver: (any WatchReceiver)?
+    /// Whether the group is in the hub's list for the next state.
+    var isDue = false
+
+    private let hub: WatchHub
+    private var watchers: [ObjectIdentifier: Watcher] = [:]
+    /// The watchers that are behind, and some that have ended since.
+    private var queue: ArraySlice<Watcher> = []
+    private var queuedCount = 0
+    private var limits: Limits { call.connection.server.options.limits }
+
+    init(of call: Call, in hub: WatchHub) {
+        self.call = call
+        self.hub = hub
+    }
+
+    var isEmpty: Bool { watchers.isEmpty }
+    var isBehind: Bool { queuedCount > 0 }
+
+    func open(for receiver: any WatchReceiver) {
+        self.receiver = receiver
+        hub.add(self)
+    }
+
+    func close() {
+        guard receiver.take() != nil else { return }
+        removeAll()
+        hub.remove(self)
+    }
+
+    func askForState() { hub.serveSoon(self) }
+
+    /// Goes on after the call had no room.
+    func resume() { if isBehind { askForState() } }
+
+    func add(_ watcher: Watcher) throws(EtcdError) {
+        guard receiver != nil else { return }
+        let held = call.connection.watchBytes
+        let share = Limits.share(of: limits.watchBytes, holding: held, adding: watcher.bytes)
+        guard held + watcher.bytes <= limits.watchBytesOfConnection, hub.bytes + watcher.bytes <= share
+        else { throw .tooManyRequests }
+        watchers[ObjectIdentifier(watcher)] = watcher
+        call.connection.watchBytes += watcher.bytes
+        if hub.insert(watcher) { enqueue(watcher) }
+    }
+
+    func remove(_ watcher: Watcher) {
+        guard watchers.removeValue(forKey: ObjectIdentifier(watcher)) != nil else { return }
+        call.connection.watchBytes -= watcher.bytes
+        hub.remove(watcher)
+        if exchange(&watcher.isQueued, with: false) { queuedCount -= 1 }
+        if queue.count > 2 * queuedCount { queue = queue.filter(\.isQueued)[...] }
+    }
+
+    func removeAll() { for watcher in watchers.values { remove(watcher) } }
+
+    /// Lets a watcher that is behind wait for its turn.
+    func enqueue(_ watcher: Watcher) {
+        watcher.isQueued = true
+        queue.append(watcher)
+        queuedCount += 1
+        if call.hasRoom { askForState() }
+    }
+
+    /// Gives the watchers that are behind a page each, in turns.
+    /// - Parameter hasTime: Called after each page.
+    func catchUp(with machine: KeyValueMachine, while hasTime: () -> Bool) {
+        while call.hasRoom, let watcher = queue.popFirst() {
+            guard exchange(&watcher.isQueued, with: false) else { continue }
+            queuedCount -= 1
+            sendPage(to: watcher, from: machine)
+            guard hasTime() else { break }
+        }
+        if queue.isEmpty { queue = [] }
+        if call.hasRoom { resume() }
+    }
+
+    /// Passes the next events of a watcher that is behind to the receiver.
+    func sendPage(to watcher: Watcher, from machine: KeyValueMachine) {
+        let page = hub.nextPage(of: watcher, in: machine)
+        // Only the events of a single revision can be too large for a reply.
+        guard let page, page.events.reduce(0, { $0 + $1.size }) <= limits.revisionBytes else {
+            remove(watcher)
+            receiver?.handleLoss(of: watcher, before: page?.next ?? machine.compactedRevision, in: machine)
+            return
+        }
+        if page.next <= machine.revision { enqueue(watcher) }
+        if !page.events.isEmpty {
+            receiver?.handleEvents(page.events, through: page.next - 1, for: watcher, in: machine)
+        }
+    }
+}
+#endif
