@@ -9,6 +9,7 @@
 #   etcdctl      etcdctl works, also with TLS and roles
 #   patroni      Patroni switches PostgreSQL over; needs root
 #   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
+#   storage      Kubernetes' own tests of its storage layer pass; their first build takes six minutes of CPU
 #   faults       the guarantees hold while nodes are killed, frozen and cut off, for DURATION seconds (120)
 #   checks       `model` and `faults` find faults that are planted for them
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
@@ -41,7 +42,7 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model edges etcd etcdctl patroni kubernetes faults checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl patroni kubernetes storage faults checks
 for part; do
     echo "== $part"
     case $part in
@@ -68,6 +69,7 @@ for part; do
             cluster "$here/check-kubernetes.sh"
             cluster --tls "$here/check-kubernetes.sh" --kill-leaders
             ;;
+        storage) "$here/kubernetes-storage/run.sh" "${SYSTEM:-raftd}" ;;
         faults) faults --seconds "${DURATION:-120}" ;;
         checks)
             declare -A found=([none]='no violation' [stale-read]='reply is stale' [early-expiry]='lease ended early'
