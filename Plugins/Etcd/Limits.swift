@@ -29,7 +29,7 @@ struct Limits: Sendable {
     /// The time after which reads, replies and watches let other work of the event loop go first.
     var turn = TimeAmount.milliseconds(5)
     /// The time for which a request is repeated if its client names none.
-    var patience = TimeAmount.seconds(7)
+    var timeout = TimeAmount.seconds(7)
     /// The time in which a request must be complete, and in which a client at its limit must read something.
     var stall = TimeAmount.seconds(30)
     /// The time after which an HTTP/1 connection without requests is closed.

@@ -84,7 +84,7 @@ extension Membership {
         var draft = MembershipDraft(self)
         for change in changes { try draft.apply(change, incarnation: incarnation) }
         let goal = try draft.finish()
-        if let objection = goal.witnessLimitError { throw MembershipChangeRefused(objection) }
+        if let refusal = goal.witnessLimitError { throw MembershipChangeRefused(refusal) }
         return goal
     }
 

@@ -127,10 +127,10 @@ public final class MemoryNetwork: Sendable {
         }
     }
 
-    /// Returns whether neither node objects to the other. Reports an objection to the node that it is about.
+    /// Returns whether neither node objects to the other. Reports a refusal to the node that it is about.
     private func greet(_ one: Station, _ other: Station) -> Bool {
-        let toOne = other.receiver.objection(to: one.identity.member, processRun: one.receiver.processRun)
-        let toOther = one.receiver.objection(to: other.identity.member, processRun: other.receiver.processRun)
+        let toOne = other.receiver.refusal(of: one.identity.member, processRun: one.receiver.processRun)
+        let toOther = one.receiver.refusal(of: other.identity.member, processRun: other.receiver.processRun)
         if let toOne { one.receiver.refusedAsAmnesiac(by: other.identity.member.id, toOne) }
         if let toOther { other.receiver.refusedAsAmnesiac(by: one.identity.member.id, toOther) }
         return toOne == nil && toOther == nil

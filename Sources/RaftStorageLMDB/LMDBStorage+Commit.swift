@@ -65,7 +65,7 @@ extension LMDBStorage {
                     try body(&writer)
                     return writer.state
                 }
-                return take(after)
+                return setLogState(after)
             } catch let error as LMDBError where error.result == .mapFull {
                 guard limit == nil else {
                     throw StorageError(

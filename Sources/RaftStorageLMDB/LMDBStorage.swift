@@ -157,7 +157,7 @@ final class LMDBStorage: CompleteStorage {
     var isUsable: Bool { (try? usable()) != nil }
 
     /// Stores the state of the log after a commit.
-    func take(_ log: LogState) { state.withLock { $0.log = log } }
+    func setLogState(_ log: LogState) { state.withLock { $0.log = log } }
 
     /// Stops using the environment (rule D2).
     /// - Returns: The error that every call throws from now on.

@@ -31,7 +31,7 @@ struct SocketChannels: ChannelProvider {
     func check(_ address: String) throws {
         let address = try RaftAddress(address)
         let isTCPAllowed = options.allowInsecureTCP || certificates != nil
-        if let objection = InternetAddress.objection(to: address, isTCPAllowed: isTCPAllowed) { throw objection }
+        if let refusal = InternetAddress.refusal(of: address, isTCPAllowed: isTCPAllowed) { throw refusal }
     }
 
     /// Throws if the certificate is not the one of this node, which the other members expect.

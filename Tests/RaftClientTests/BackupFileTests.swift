@@ -76,8 +76,8 @@ struct BackupFileTests {
             }
             header.chunkBytes = 1
             try replace(with: header.encoded())
-            let complaint = damage { _ = try BackupFileReader(path) }
-            #expect(complaint.contains("a state of \(size) bytes is not allowed"), "\(complaint)")
+            let problem = damage { _ = try BackupFileReader(path) }
+            #expect(problem.contains("a state of \(size) bytes is not allowed"), "\(problem)")
         }
     }
 

@@ -43,7 +43,7 @@ struct ConnectionStreamsTests {
         #expect(try serve(["a", "end"], harness, on: channel) == ["end"])
         try harness.send([Self.next(1)], on: channel)
         #expect(try serve([], harness, on: channel) == ["cancelled"])
-        #expect(harness.hub.streamPlaces == 0 && harness.hub.unsentParts.isEmpty)
+        #expect(harness.hub.streamSlots == 0 && harness.hub.unsentParts.isEmpty)
     }
 
     @Test("Requests that wait for parts keep no other request out, and end with their stream or their connection")
@@ -63,7 +63,7 @@ struct ConnectionStreamsTests {
         #expect(harness.service.streams.count == 7)
         try channel.close().wait()
         harness.loop.run()
-        #expect(harness.service.streams.count == 0 && harness.hub.streamPlaces == 0 && harness.hub.readBytes == 0)
+        #expect(harness.service.streams.count == 0 && harness.hub.streamSlots == 0 && harness.hub.readBytes == 0)
     }
 
     @Test("A waiting stream gets its cursor before a stop or new certificates end it", arguments: [true, false])

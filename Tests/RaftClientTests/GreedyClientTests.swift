@@ -75,7 +75,7 @@ struct GreedyClientTests {
         harness.loop.advanceTime(by: .milliseconds(2))
         #expect(harness.service.streams.count == 3)
         harness.loop.advanceTime(by: .milliseconds(10))
-        #expect(harness.service.streams.count == 0 && harness.hub.streamPlaces == 0 && harness.hub.readBytes == 0)
+        #expect(harness.service.streams.count == 0 && harness.hub.streamSlots == 0 && harness.hub.readBytes == 0)
     }
 
     @Test("No work is done for the queries of a client that has left")

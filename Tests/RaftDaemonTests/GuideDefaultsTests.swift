@@ -46,7 +46,7 @@ struct GuideDefaultsTests {
             "LMDBOptions.reserve": "\(LMDBOptions().reserve >> 20)MiB",
             "WatchdogSec": String(try #require(unit.firstMatch(of: #/\nWatchdogSec=(\w+)/#)).1),
         ]
-        for key in try builtins().table.keys { defaults[key.name] = key.standard.map { "\($0)" } }
+        for key in try builtins().table.keys { defaults[key.name] = key.defaultValue.map { "\($0)" } }
 
         let stated = sentences.flatMap { sentence in sentence.text.matches(of: statement).map { (sentence.page, $0) } }
         #expect(!stated.isEmpty)

@@ -33,7 +33,7 @@ func load(
 }
 
 /// Returns the error for settings that must be refused.
-func complaint(
+func problem(
     _ yaml: String?, settings: [String] = [], environment: [String: String] = [:]
 ) throws -> String {
     do {

@@ -213,7 +213,7 @@ final class ClientStream {
     func replies<Reply: SwiftProtobuf.Message>(as: Reply.Type = PBWatchReply.self) throws -> [Reply] {
         client.gateway.settle()
         var replies: [Reply] = []
-        while let bytes = try received.takeMessage(atMost: .max) {
+        while let bytes = try received.readMessage(atMost: .max) {
             replies.append(try Reply(serializedBytes: bytes))
         }
         return replies

@@ -210,7 +210,7 @@ struct EtcdGreedyClientTests {
         }
         var received = RequestBuffer()
         for piece in try list.finish(with: rest) { received.append(piece) }
-        let bytes = format == .grpc ? try received.takeMessage(atMost: .max) : received.take(received.count)
+        let bytes = format == .grpc ? try received.readMessage(atMost: .max) : received.readBytes(received.count)
         #expect(try format.decode(bytes ?? [], atMost: 1 << 20) == whole && received.count == 0)
     }
 

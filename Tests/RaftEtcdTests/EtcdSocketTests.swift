@@ -45,7 +45,7 @@ struct EtcdSocketTests {
             command: { random in .put(key: [UInt8.random(in: 1...99, using: &random)], value: [1]) },
             gateway: { endpoint, cluster, role in
                 var options = EtcdGateway.Options()
-                options.limits.patience = .milliseconds(200)
+                options.limits.timeout = .milliseconds(200)
                 return try GatewayServer(
                     EtcdGateway(cluster, options), listeningOn: "tcp:127.0.0.1:\(endpoint.port)", role: role)
             },

@@ -119,7 +119,7 @@ struct EtcdWatchTests {
         try EmbeddedGateway.run { gateway, client in
             var status = gateway.cluster.status()
             status.leader = nil
-            gateway.server.node.take(status)
+            gateway.server.node.handleStatus(status)
             let early = try client.open("Watch/Watch", headers: ["hasleader": "true"])
             #expect(early.failure == nil)
             gateway.advance(by: .seconds(4))

@@ -24,19 +24,19 @@ struct CertificatesTests {
     }
 
     /// Returns the error of files that cannot be used.
-    private func objection(_ files: TLSFiles) throws -> String {
+    private func loadingError(_ files: TLSFiles) throws -> String {
         let error = #expect(throws: TransportError.self) { _ = try Certificates(files) }
         return try #require(error).message
     }
 
     @Test("Files that cannot be used cause an error of one line that names the file and says what to do")
     func errors() throws {
-        #expect(try objection(files("absent")).hasSuffix("absent.pem cannot be read: No such file or directory"))
+        #expect(try loadingError(files("absent")).hasSuffix("absent.pem cannot be read: No such file or directory"))
         #expect(
-            try objection(files(key: "member-2")).contains("member-2.key is not the private key of certificate"))
-        #expect(try objection(files(authorities: "authority.key")).contains("write it in PEM format"))
+            try loadingError(files(key: "member-2")).contains("member-2.key is not the private key of certificate"))
+        #expect(try loadingError(files(authorities: "authority.key")).contains("write it in PEM format"))
         try certificates.issue("member-2", uri: "https://example.com")
-        let nameless = try objection(files("member-2"))
+        let nameless = try loadingError(files("member-2"))
         #expect(nameless.contains("member-2.pem does not name its owner"))
         #expect(nameless.contains("URI:raft://CLUSTER/members/1"))
     }

@@ -11,9 +11,9 @@ import Testing
 struct LoggingTests {
     private let notes = Notes()
 
-    @Test("The standard tracer logs only warnings, until a service gives it the logger's level")
-    func standard() async throws {
-        let tracer = RaftTracer.standard(notes.logger)
+    @Test("The default tracer logs only warnings, until a service gives it the logger's level")
+    func defaultTracer() async throws {
+        let tracer = RaftTracer.default(notes.logger)
         let raft = try await Raft.start(
             Tally(), as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()), tracer: tracer)
         tracer.warning(.handoverFailed, "a warning", fields: [])
@@ -27,11 +27,11 @@ struct LoggingTests {
         #expect(await eventually { notes.all.last == "a detail" })
     }
 
-    @Test("A log handler that blocks does not block the standard tracer, which drops events and reports that")
+    @Test("A log handler that blocks does not block the default tracer, which drops events and reports that")
     func blockedHandler() async {
         let handler = Blocked(notes: notes)
         handler.gate.enter()
-        let tracer = RaftTracer.standard(Logger(label: "test") { _ in handler })
+        let tracer = RaftTracer.default(Logger(label: "test") { _ in handler })
         for _ in 0..<4100 { tracer.warning(.handoverFailed, "a warning", fields: []) }
         #expect(tracer.droppedRecords == 4)
         handler.gate.leave()

@@ -32,7 +32,7 @@ struct AmnesiaTests {
     func refusedByAcceptingNode() async throws {
         let directory = try TemporaryDirectory()
         let one = try await TestNode.start(1, on: directory.socket("one"))
-        one.recorder.object(to: 2, "it was seen at start 9")
+        one.recorder.refuse(2, "it was seen at start 9")
         let two = try await TestNode.start(2, on: directory.socket("two"), peers: [1: directory.socket("one")])
         #expect(await eventually { two.recorder.refusals.first == "it was seen at start 9" })
         #expect(one.messages(of: .peerAmnesiac) == ["a connection was refused: it was seen at start 9"])
@@ -46,7 +46,7 @@ struct AmnesiaTests {
         let directory = try TemporaryDirectory()
         let two = try await TestNode.start(2, on: directory.socket("two"), peers: [1: directory.socket("one")])
         let one = TestNode(1, listeningOn: [directory.socket("one")], options: UnixTransportOptions())
-        one.recorder.object(to: 2, "it was seen at start 9")
+        one.recorder.refuse(2, "it was seen at start 9")
         try await one.transport.start(identity: one.identity(), receiver: one.recorder)
         one.meet([2: directory.socket("two")])
         #expect(await eventually { two.recorder.refusals.first == "it was seen at start 9" })

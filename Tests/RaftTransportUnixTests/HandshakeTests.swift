@@ -36,13 +36,13 @@ struct HandshakeTests {
     ]
 
     @Test("A connection is accepted or refused by name, cluster and member", arguments: mismatches)
-    func objection(mismatch: Mismatch) {
+    func refusal(mismatch: Mismatch) {
         let local = NodeIdentity(clusterName: "demo", cluster: .sample, member: Member(id: 1, incarnation: 5))
         var hello = Hello(
             identity: NodeIdentity(clusterName: "demo", cluster: .sample, member: Member(id: 2, incarnation: 6)),
             expected: 1)
         mismatch.change(&hello)
-        let refusal = Handshake.objection(to: hello, local: local, expected: nil)
+        let refusal = Handshake.refusal(of: hello, local: local, expected: nil)
         #expect(refusal?.code == mismatch.code)
         #expect(refusal?.reason ?? "" == mismatch.reason)
     }
@@ -52,7 +52,7 @@ struct HandshakeTests {
         let local = NodeIdentity(clusterName: "demo", member: Member(id: 1, incarnation: 5))
         let hello = Hello(
             identity: NodeIdentity(clusterName: "demo", member: Member(id: 3, incarnation: 6)), expected: 1)
-        let refusal = Handshake.objection(to: hello, local: local, expected: 2)
+        let refusal = Handshake.refusal(of: hello, local: local, expected: 2)
         #expect(refusal?.reason == "expected node 2, found node 3")
     }
 

@@ -21,11 +21,11 @@ struct LargeMessageTests {
         queue.window = nil
         var areQueued = queue.append(large) && queue.append(next)
         var buffer = ByteBuffer()
-        var taken = queue.take(into: &buffer, limit: 1)
+        var taken = queue.drain(into: &buffer, limit: 1)
         #expect(areQueued && taken == 0 && queue.count == 2)
         #expect(buffer.readableBytes == FrameLayout.headSize + FrameLayout.pieceSize)
         areQueued = queue.append(heartbeat)
-        taken = queue.take(into: &buffer, limit: .max)
+        taken = queue.drain(into: &buffer, limit: .max)
         #expect(areQueued && taken == 3 && queue.isEmpty && queue.bytes == 0)
 
         var decoder = FrameDecoder(maximumLength: FrameLayout.maximumLength)
@@ -40,7 +40,7 @@ struct LargeMessageTests {
         }) != nil {}
         #expect(kinds == [.piece, .envelope, .piece, .lastPiece, .envelope])
         #expect(whole == [heartbeat, next])
-        let joined = try collector.takeAll().withUnsafeReadableBytes { try MessageCodec.decode($0) }
+        let joined = try collector.removeAll().withUnsafeReadableBytes { try MessageCodec.decode($0) }
         #expect(joined == large)
     }
 

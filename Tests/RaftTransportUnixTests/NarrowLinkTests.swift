@@ -33,7 +33,7 @@ struct NarrowLinkTests {
             while now < end {
                 while queue.count < 20 { _ = queue.append(entries) }
                 var buffer = ByteBuffer()
-                _ = queue.take(into: &buffer, limit: .max) { [now] in now }
+                _ = queue.drain(into: &buffer, limit: .max) { [now] in now }
                 total += buffer.readableBytes
                 try transmit(buffer)
                 wait = max(wait, busyUntil - now)
@@ -113,7 +113,7 @@ struct NarrowLinkTests {
         func firstFrame(at milliseconds: UInt64) -> (kind: UInt8?, number: UInt64?) {
             _ = queue.append(Samples.heartbeat(from: member, to: member))
             var buffer = ByteBuffer()
-            _ = queue.take(into: &buffer, limit: .max) { .uptimeNanoseconds(milliseconds * 1_000_000) }
+            _ = queue.drain(into: &buffer, limit: .max) { .uptimeNanoseconds(milliseconds * 1_000_000) }
             return (buffer.getInteger(at: 8), buffer.getInteger(at: 9, endianness: .little))
         }
         _ = firstFrame(at: 0)

@@ -33,15 +33,15 @@ struct OutboundQueueTests {
             // There are always two waiting messages.
             guard number >= 2 else { continue }
             var buffer = ByteBuffer()
-            taken += queue.take(into: &buffer, limit: 1)
+            taken += queue.drain(into: &buffer, limit: 1)
             #expect(buffer.readableBytes > 1000)
         }
         #expect(taken == 4998 && queue.count == 2)
         #expect(queue.bytes == 2 * FrameEncoder.estimatedSize(of: envelope(batch(1))))
         var buffer = ByteBuffer()
-        taken = queue.take(into: &buffer, limit: .max)
+        taken = queue.drain(into: &buffer, limit: .max)
         #expect(taken == 2 && queue.isEmpty && queue.bytes == 0)
-        taken = queue.take(into: &buffer, limit: .max)
+        taken = queue.drain(into: &buffer, limit: .max)
         #expect(taken == 0)
     }
 
@@ -58,7 +58,7 @@ struct OutboundQueueTests {
         _ = queue.append(envelope(batch(2)))
         #expect(storage != nil)
         var buffer = ByteBuffer()
-        _ = queue.take(into: &buffer, limit: 1)
+        _ = queue.drain(into: &buffer, limit: 1)
         #expect(queue.count == 1)
         #expect(storage == nil)
     }

@@ -16,7 +16,7 @@ struct SwitchTests {
     static let properties: [(Mutation, ConformanceProperty)] = [
         (.acceptOtherName, .clusterName), (.acceptOtherCluster, .clusterIdentity), (.believeSender, .sender),
         (.deliverToFormerIncarnation, .addressee), (.carryAllWithoutCluster, .formationOnly),
-        (.ignoreObjections, .objections), (.keepForAbsentPeers, .absentPeers),
+        (.ignoreRefusals, .refusedGreetings), (.keepForAbsentPeers, .absentPeers),
     ]
 
     @Test(

@@ -102,7 +102,7 @@ status_is() { [[ $(host "$1" systemctl show --value --property StatusText "raftd
 is_up_to_date() { status_is "$1" "*up to date"; }
 all_are_up_to_date() { is_up_to_date 1 && is_up_to_date 2 && is_up_to_date 3; }
 # The days until the certificate of a node expires.
-seconds_left() { patience=5s ask "$1" metrics 2>/dev/null | sed -nE 's/^raft_certificate_expiry_seconds(\{.*\})? ([0-9]+).*/\2/p' | grep .; }
+seconds_left() { call_timeout=5s ask "$1" metrics 2>/dev/null | sed -nE 's/^raft_certificate_expiry_seconds(\{.*\})? ([0-9]+).*/\2/p' | grep .; }
 is_renewed() { local left; left=$(seconds_left "$1") && [ "$left" -ge $((80 * 86400)) ]; }
 # The connections between members, one per line.
 connections() {
@@ -117,7 +117,7 @@ does_not_connect() { ! connects "$1"; }
 refused() {
     local name=$1 code
     shift
-    patience=5s "$@" >/dev/null 2>"$work/refusal"
+    call_timeout=5s "$@" >/dev/null 2>"$work/refusal"
     code=$?
     if [ $code = 0 ] || [ $code = 64 ]; then
         fail "$name is not refused (exit code $code): $(head -n 1 "$work/refusal")"
@@ -147,7 +147,7 @@ start_counting() {
     writers+=($!)
 }
 # The timeout is long, so that calls do not fail because the host is busy.
-load_patience=60s
+load_timeout=60s
 
 say "following the guide"
 # The first certificates expire soon, so that renewed ones can be told apart.
@@ -231,7 +231,7 @@ check "each call was applied once" test "$(ctl get counter)" = "$(counted)"
 
 say "revoking the key of a client"
 writer=(--certificate certificates/client-write.pem --key certificates/client-write.key)
-is_shut_out() { ! patience=2s ask "$1" status "${writer[@]}" >/dev/null 2>&1; }
+is_shut_out() { ! call_timeout=2s ask "$1" status "${writer[@]}" >/dev/null 2>&1; }
 check "the client is served before" quietly ctl get greeting "${writer[@]}"
 follow "Revoke a stolen key" "$(commands "Revoke a stolen key")"
 for id in 1 2 3; do check "node $id refuses the revoked key" eventually is_shut_out $id; done

@@ -158,17 +158,17 @@ kill_node() {
 runs() { kill -0 "${process[$1]}" 2>/dev/null; }
 ended() { ! runs "$1"; }
 
-# Calls raftctl for the cluster. The variable `patience` is the timeout of the call.
-ctl() { "$binaries/raftctl" --timeout "${patience:-60s}" "$@"; }
+# Calls raftctl for the cluster. The variable `call_timeout` is the timeout of the call.
+ctl() { "$binaries/raftctl" --timeout "${call_timeout:-60s}" "$@"; }
 # ask ID ARGUMENT...: calls raftctl for one node.
 ask() {
     local id=$1
     shift
-    "$binaries/raftctl" --endpoint "$(endpoint "$id")" --no-follow --timeout "${patience:-60s}" "$@"
+    "$binaries/raftctl" --endpoint "$(endpoint "$id")" --no-follow --timeout "${call_timeout:-60s}" "$@"
 }
 # field ID NAME: prints a field of a node's status (not of its inner objects). Fails if the node does not respond.
 field() {
-    patience=2s ask "$1" --output json status 2>/dev/null |
+    call_timeout=2s ask "$1" --output json status 2>/dev/null |
         sed -E ':inner; s/(.)\{[^{}]*\}/\1/; t inner' | sed -nE 's/.*"'"$2"'": *"?([A-Za-z0-9_]+)"?[,}].*/\1/p' | grep .
 }
 leads() { [ "$(field "$1" role)" = leader ]; }
@@ -207,7 +207,7 @@ write_keys() {
         key=key-$round-$writer-$number
         value=$key:${padding:0:$((size == 0 ? number * 37 % 1500 : size))}
         printf '%s\t%s\n' "$key" "$value" >>"$work/issued.$writer"
-        if patience=${load_patience:-2s} ctl put "$key" - <<<"$value" >/dev/null 2>>"$work/errors.$writer"; then
+        if call_timeout=${load_timeout:-2s} ctl put "$key" - <<<"$value" >/dev/null 2>>"$work/errors.$writer"; then
             printf '%s\t%s\n' "$key" "$value" >>"$work/acked.$writer"
         else
             echo $? >>"$work/codes.$writer"

@@ -35,7 +35,7 @@ empty() { rm -f "$work/$1"/filler*; }
 left() { df --output=avail -k "$work/$1" | tail -n 1 | tr -d ' '; }
 
 refuses() {
-    patience=2s ask "$1" put refused? - <<<"$padding" >/dev/null 2>"$work/refusal"
+    call_timeout=2s ask "$1" put refused? - <<<"$padding" >/dev/null 2>"$work/refusal"
     [ $? = 4 ] && grep -q 'full' "$work/refusal"
 }
 is_full() { [ "$(field "$1" diskFull)" = true ]; }

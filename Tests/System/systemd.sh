@@ -64,7 +64,7 @@ rmdir /var/lib/raftd/3/lost+found
 chown raftd: /var/lib/raftd/3
 work=$(mktemp -d /tmp/raft-system.XXXXXX)
 # The timeout is long, so that calls do not fail because the host is busy.
-load_patience=60s
+load_timeout=60s
 for unit in raftd@1.service raftd-peer@1.socket raftd-client@1.socket raftd.target raftd-{backup,verify}@1.timer; do
     check "$unit has no errors" systemd-analyze verify --man=no --recursive-errors=yes "$unit"
 done

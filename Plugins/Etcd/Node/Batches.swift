@@ -85,7 +85,7 @@ final class Batches {
             done(.failure(.tooManyRequests))
             return nil
         }
-        let deadline = call?.patience ?? node.loop.now + limits.patience
+        let deadline = call?.effectiveDeadline ?? node.loop.now + limits.timeout
         return Request(call: call, deadline: deadline, bytes: bytes, kind: kind, done: done)
     }
 

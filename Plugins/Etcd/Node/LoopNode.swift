@@ -100,7 +100,7 @@ final class LoopNode {
     func followLeadership(onLeader: @escaping () -> Void) {
         let update = NIOLoopBound(
             { [self] (status: RaftStatus) in
-                take(status)
+                handleStatus(status)
                 if hasLeader { onLeader() }
             }, eventLoop: loop)
         following = start { [raft] in
@@ -114,7 +114,7 @@ final class LoopNode {
         }
     }
 
-    func take(_ status: RaftStatus) {
+    func handleStatus(_ status: RaftStatus) {
         // Clients take 0 for a missing value.
         header.clusterID = max(1, status.cluster.map { $0.high ^ $0.low } ?? 0)
         header.memberID = status.node.rawValue

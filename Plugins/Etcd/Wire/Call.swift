@@ -103,9 +103,9 @@ final class Call {
     }
 
     /// The time until which a request that begins now is repeated.
-    var patience: NIODeadline {
+    var effectiveDeadline: NIODeadline {
         if let deadline, !method.isEndless { return deadline }
-        return server.loop.now + server.options.limits.patience
+        return server.loop.now + server.options.limits.timeout
     }
 
     // MARK: Requests
@@ -117,7 +117,7 @@ final class Call {
         if isLast { hasAllInput = true }
         guard !hasEnded else { return }
         if let bytes { received.append(bytes) }
-        takeRequests()
+        handleRequests()
     }
 
     func decode<Request: Message>(_ bytes: [UInt8], as: Request.Type = Request.self) throws(EtcdError) -> Request {
@@ -125,12 +125,12 @@ final class Call {
         return try format.decode(bytes, atMost: server.options.maximumRequestBytes)
     }
 
-    private func takeRequests() {
+    private func handleRequests() {
         guard !hasEnded else { return }
         do {
             guard !hasTakenAllInput else { return try countReceived() }
             let limit = server.options.maximumRequestBytes
-            if method.takesStream { try takeStream(atMost: limit) } else { try takeOnlyRequest(atMost: limit) }
+            if method.takesStream { try handleStream(atMost: limit) } else { try handleOnlyRequest(atMost: limit) }
             // Base64 and the names of the fields make JSON longer.
             if format != .grpc, wantsInput, received.count > 2 * limit { throw EtcdError.tooLarge }
             received.compact()
@@ -140,30 +140,30 @@ final class Call {
         }
     }
 
-    private func takeOnlyRequest(atMost limit: Int) throws {
+    private func handleOnlyRequest(atMost limit: Int) throws {
         if format == .grpc {
-            if onlyRequest == nil { onlyRequest = try received.takeMessage(atMost: limit) }
+            if onlyRequest == nil { onlyRequest = try received.readMessage(atMost: limit) }
             guard onlyRequest == nil ? !hasAllInput : received.count == 0 else {
                 throw EtcdError(.invalidArgument, "this call takes exactly one request")
             }
         }
         guard hasAllInput else { return }
-        let request = onlyRequest.take() ?? received.take(received.count)
+        let request = onlyRequest.take() ?? received.readBytes(received.count)
         hasTakenAllInput = true
         incompleteSince = nil
         // From here on the request counts where it waits.
         try countReceived()
         // A request that is repeated in vain ends before this, with an error that says more.
-        if !method.isEndless { expiry = patience + .seconds(1) }
+        if !method.isEndless { expiry = effectiveDeadline + .seconds(1) }
         try server.serve(self, request)
     }
 
-    private func takeStream(atMost limit: Int) throws {
+    private func handleStream(atMost limit: Int) throws {
         while let handler, handler.takesRequests {
             let request =
                 format == .grpc
-                ? try received.takeMessage(atMost: min(limit, handler.longestRequest))
-                : try received.takeObject(atMost: min(2 * limit, handler.longestRequest))
+                ? try received.readMessage(atMost: min(limit, handler.longestRequest))
+                : try received.readObject(atMost: min(2 * limit, handler.longestRequest))
             guard let request else {
                 if received.count > 0, incompleteSince == nil { incompleteSince = server.loop.now }
                 guard hasAllInput else { return }
@@ -291,10 +291,10 @@ final class Call {
     }
 
     /// Returns what is to be written; nil if nothing is.
-    func takeOutput() -> Output? {
+    func drainOutput() -> Output? {
         if exchange(&wantsResume, with: false) {
             handler?.resumeReplies()
-            takeRequests()
+            handleRequests()
         }
         isChanged = false
         if wantsResume { markChanged() }

@@ -107,7 +107,7 @@ final class Connection {
 
     func flush() {
         for call in exchange(&changed, with: []) {
-            if let output = call.takeOutput() { transport?.write(output, of: call) }
+            if let output = call.drainOutput() { transport?.write(output, of: call) }
             transport?.allowInput(for: call)
         }
         guard socket != nil else { return }

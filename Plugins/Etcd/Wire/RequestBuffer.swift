@@ -23,17 +23,17 @@ struct RequestBuffer {
     }
 
     /// Returns the next message of gRPC, if it is complete.
-    mutating func takeMessage(atMost limit: Int) throws(EtcdError) -> [UInt8]? {
+    mutating func readMessage(atMost limit: Int) throws(EtcdError) -> [UInt8]? {
         guard let (flag, length) = bytes?.peekMultipleIntegers(as: (UInt8, UInt32).self) else { return nil }
         guard flag == 0 else { throw EtcdError(.unimplemented, "this server has no compression: turn it off") }
         guard length <= limit else { throw .tooLarge }
         guard count >= 5 + Int(length) else { return nil }
         bytes?.moveReaderIndex(forwardBy: 5)
-        return take(Int(length))
+        return readBytes(Int(length))
     }
 
     /// Returns the next JSON object, if it is complete.
-    mutating func takeObject(atMost limit: Int) throws(EtcdError) -> [UInt8]? {
+    mutating func readObject(atMost limit: Int) throws(EtcdError) -> [UInt8]? {
         if searched == 0 {
             let blanks = bytes?.withUnsafeReadableBytes { $0.firstIndex { $0 > 32 } ?? $0.count } ?? 0
             bytes?.moveReaderIndex(forwardBy: blanks)
@@ -43,7 +43,7 @@ struct RequestBuffer {
             throw EtcdError(.invalidArgument, "a request is not a JSON object")
         }
         buffer.withUnsafeReadableBytes { search($0.prefix(limit)) }
-        if depth == 0 { return take(searched) }
+        if depth == 0 { return readBytes(searched) }
         guard searched < limit else { throw .tooLarge }
         return nil
     }
@@ -66,7 +66,7 @@ struct RequestBuffer {
         }
     }
 
-    mutating func take(_ length: Int) -> [UInt8] {
+    mutating func readBytes(_ length: Int) -> [UInt8] {
         defer { if count == 0 { bytes = nil } }
         searched = 0
         return bytes?.readBytes(length: length) ?? []

@@ -34,7 +34,7 @@ package struct BackupEncoder {
             rest = rest.dropFirst(part.count)
             if chunk.count == header.chunkBytes { endChunk() }
         }
-        return takeOutput()
+        return drainOutput()
     }
 
     /// Returns the last bytes of the file.
@@ -48,7 +48,7 @@ package struct BackupEncoder {
         }
         if !chunk.isEmpty { endChunk() }
         output += BackupHeader.endMagic
-        let last = takeOutput()
+        let last = drainOutput()
         var end = ByteWriter(capacity: 4)
         end.write(fileChecksum)
         return last + end.bytes
@@ -63,7 +63,7 @@ package struct BackupEncoder {
         chunk.removeAll(keepingCapacity: true)
     }
 
-    private mutating func takeOutput() -> [UInt8] {
+    private mutating func drainOutput() -> [UInt8] {
         defer { output = [] }
         fileChecksum = BackupFile.checksum(fileChecksum, output)
         return output

@@ -104,13 +104,13 @@ package final class BackupFileWriter {
             file = nil
             return size
         }
-        try takeName()
+        try moveIntoPlace()
         file = nil
         try BackupFile(opening: Self.directory(of: path), O_RDONLY | O_DIRECTORY).synchronize()
         return size
     }
 
-    private func takeName() throws(StorageError) {
+    private func moveIntoPlace() throws(StorageError) {
         // Another process may have created a file there meanwhile.
         try Self.checkName(path, replaces)
         if case .unnamed = place, let file {

@@ -23,7 +23,7 @@ package struct BackupHeader: Hashable, Sendable {
 
     package static let version: UInt32 = 1
     /// The size of the chunks that this release writes.
-    package static let standardChunkBytes = 256 << 10
+    package static let defaultChunkBytes = 256 << 10
     /// The maximum size of a header or a chunk.
     static let maximumLength = 32 << 20
     static let maximumChunkBytes = 16 << 20
@@ -37,7 +37,7 @@ package struct BackupHeader: Hashable, Sendable {
 
     package init(
         snapshot: Snapshot, clusterName: String, machine: String, node: NodeID, taken: UInt64,
-        chunkBytes: Int = BackupHeader.standardChunkBytes
+        chunkBytes: Int = BackupHeader.defaultChunkBytes
     ) {
         self.snapshot = snapshot
         self.clusterName = clusterName

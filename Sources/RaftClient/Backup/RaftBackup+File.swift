@@ -46,7 +46,7 @@ extension RaftBackup {
     /// Passes the body to `output`, chunk by chunk. Reads a few chunks at once, because each may need a round trip.
     private func readBody(to output: ([UInt8]) async throws -> Void) async throws {
         let read = makeReader()
-        let size = BackupHeader.standardChunkBytes
+        let size = BackupHeader.defaultChunkBytes
         for start in stride(from: 0, to: snapshot.size, by: 4 * size) {
             if Task.isCancelled { throw RaftError(.cancelled, "the task that wrote the backup was cancelled") }
             let chunks = try await withThrowingTaskGroup(of: (offset: UInt64, bytes: [UInt8]).self) { group in

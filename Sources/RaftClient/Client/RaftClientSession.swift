@@ -219,7 +219,8 @@ public final class RaftClientSession: Replicated {
 
     private func call(in session: OpenedSession) -> SessionCall? {
         phase.withLock { phase in
-            guard case .open(let current, var serials) = phase, current.id == session.id, let serial = serials.take()
+            guard case .open(let current, var serials) = phase, current.id == session.id,
+                let serial = serials.reserveSerial()
             else { return nil }
             phase = .open(current, serials)
             return SessionCall(session: current.id, serial: serial, lowestUnanswered: serials.lowestUnanswered)

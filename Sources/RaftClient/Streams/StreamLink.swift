@@ -8,7 +8,7 @@ import RaftCore
 /// be resumed on another member after old history was dropped.
 final class StreamLink {
     /// The number of checks in a row that may fail. An election must not move the streams.
-    private static let patience = 3
+    private static let maximumSilentChecks = 3
     /// The number of streams whose cursors are moved at each check, on average. Each costs the node as much as
     /// two writes.
     private static let progressPerCheck = 100
@@ -59,7 +59,7 @@ final class StreamLink {
     }
 
     private func checkNode() {
-        guard silentChecks < Self.patience else {
+        guard silentChecks < Self.maximumSilentChecks else {
             avoid()
             let error = RaftError(.unreachable, "\(route.address) does not answer, or is cut off from the leader")
             for (_, stream) in streams.sorted(by: { $0.key < $1.key }) { stream.lost(error) }

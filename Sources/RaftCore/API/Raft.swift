@@ -97,7 +97,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     public static func start(
         _ machine: Machine, as id: NodeID, cluster name: String = "raft", storage: StorageProvider,
         transport: TransportProvider, options: RaftOptions = RaftOptions(),
-        tracer: RaftTracer = .standard
+        tracer: RaftTracer = .default
     ) async throws -> Raft {
         try options.validate()
         guard id.rawValue != 0, id.rawValue < maximumWireValue else {

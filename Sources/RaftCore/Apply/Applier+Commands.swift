@@ -69,7 +69,7 @@ extension Applier {
 
     func applyEntry(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) throws {
         let index = batch.firstIndex + position
-        let proposal = takeProposal(position, of: batch, &waiters)
+        let proposal = removeProposal(position, of: batch, &waiters)
         guard batch.kind(at: position) == .command else {
             if batch.kind(at: position) == .configuration { try configure(position, of: batch) }
             advance(to: index)
@@ -87,9 +87,9 @@ extension Applier {
 
     /// Removes and returns the proposal that waits for the entry at `position`; nil if there is none. If another entry
     /// was committed at the proposal's index, the proposal fails as unknown.
-    func takeProposal(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) -> Proposal? {
+    func removeProposal(_ position: Int, of batch: EntryBatch, _ waiters: inout WaiterQueue) -> Proposal? {
         let index = batch.firstIndex + position
-        guard let waiter = waiters.take(at: index) else { return nil }
+        guard let waiter = waiters.remove(at: index) else { return nil }
         // A proposal succeeds only if its own entry was committed, so the terms must match too (rule W3).
         if waiter.id.term == batch.term(at: position) { return waiter.proposal }
         let error = RaftError(.unknown, "another entry was committed at index \(index)")

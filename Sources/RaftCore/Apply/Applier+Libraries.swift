@@ -105,8 +105,8 @@ extension Applier {
             guard state.sessions.begin(own) == .execute else { return false }
             call = .client(own)
         }
-        var proposal = takeProposal(position, of: batch, &waiters)
-        if let forwarded = extensions?.forwarded { proposal = takeForwarded(forwarded.serial, of: forwarded.run) }
+        var proposal = removeProposal(position, of: batch, &waiters)
+        if let forwarded = extensions?.forwarded { proposal = removeForwarded(forwarded.serial, of: forwarded.run) }
         advance(to: index)
         try endWithoutOutput(refusal, at: index, proposal, of: call)
         return true

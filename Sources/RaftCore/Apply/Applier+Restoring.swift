@@ -49,7 +49,7 @@ extension Applier {
         // The snapshot may contain commands that this node has forwarded (rule W7).
         if let run = forwarded.run {
             for result in state.sessions.members.results(of: run) {
-                if let proposal = forwarded.take(result.serial, of: run) { answer(proposal, result) }
+                if let proposal = forwarded.removeProposal(result.serial, of: run) { answer(proposal, result) }
             }
             stateKind.sendAnswers()
         }

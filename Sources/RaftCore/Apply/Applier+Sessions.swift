@@ -22,7 +22,7 @@ extension Applier {
             return try applyEntry(position, of: batch, &waiters)
         }
         if let call = extensions.forwarded { return try applyForwarded(call, at: position, of: batch, &waiters) }
-        let proposal = takeProposal(position, of: batch, &waiters)
+        let proposal = removeProposal(position, of: batch, &waiters)
         advance(to: index)
         guard let call = extensions.call else {
             let order = batch.sessionOrder(at: position)
@@ -52,9 +52,9 @@ extension Applier {
     ) throws {
         let index = batch.firstIndex + position
         // No proposal waits for this entry. One may wait for an entry that this one has replaced.
-        _ = takeProposal(position, of: batch, &waiters)
+        _ = removeProposal(position, of: batch, &waiters)
         advance(to: index)
-        let proposal = takeForwarded(call.serial, of: call.run)
+        let proposal = removeForwarded(call.serial, of: call.run)
         switch state.sessions.members.begin(call) {
         case .execute: try execute(position, of: batch, proposal, of: .member(call))
         case .repeated(let result):

@@ -97,15 +97,15 @@ extension Applier {
     /// Returns the proposal of this node that waits for a forwarded command; nil if there is none.
     ///
     /// For a state on disk it returns a substitute, so that the call stays where it is if the batch is undone.
-    func takeForwarded(_ serial: UInt64, of run: MemberRun) -> Proposal? {
-        stored == nil ? forwarded.take(serial, of: run) : substitute(for: serial, of: run)
+    func removeForwarded(_ serial: UInt64, of run: MemberRun) -> Proposal? {
+        stored == nil ? forwarded.removeProposal(serial, of: run) : substitute(for: serial, of: run)
     }
 
     @inline(never)
     private func substitute(for serial: UInt64, of run: MemberRun) -> Proposal? {
         guard run == forwarded.run else { return nil }
         return CallbackProposal<Output>(payload: []) { [forwarded] result in
-            guard let proposal = forwarded.take(serial, of: run) else { return }
+            guard let proposal = forwarded.removeProposal(serial, of: run) else { return }
             switch result {
             case .success(let (output, index)): (proposal as? TypedProposal<Output>)?.succeed(output, at: index)
             case .failure(let error): proposal.fail(error)

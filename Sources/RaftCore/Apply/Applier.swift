@@ -127,13 +127,13 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             applyLater(batch.slice(from: state.applied.next), &waiters)
         } catch {
             stopApplying(error)
-            fail(waiters.take(through: batch.lastIndex), refusal)
+            fail(waiters.remove(through: batch.lastIndex), refusal)
         }
         return false
     }
 
     private func applyLater(_ batch: EntryBatch, _ waiters: inout WaiterQueue) {
-        submit(.apply(through: batch.lastIndex, entries: [batch], waiters: waiters.take(through: batch.lastIndex)))
+        submit(.apply(through: batch.lastIndex, entries: [batch], waiters: waiters.remove(through: batch.lastIndex)))
         if isInline { run() }
     }
 
@@ -394,7 +394,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// Fails proposals whose entries the state machine has already applied, because their outputs are not known.
     private func dropPassed(_ waiters: inout WaiterQueue) {
         guard let first = waiters.firstIndex, first <= state.applied else { return }
-        for waiter in waiters.take(through: state.applied).all {
+        for waiter in waiters.remove(through: state.applied).all {
             tally.fail(
                 waiter.proposal,
                 RaftError(

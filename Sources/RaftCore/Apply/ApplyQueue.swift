@@ -111,7 +111,7 @@ final class ApplyQueue {
         submit(.measure(request), &engine)
         guard ownQueue != nil else { return }
         host.environment.driverQueue.schedule(
-            ClosureJob { request.end(with: []) }, at: host.environment.now() + MetricsRequest.patience)
+            ClosureJob { request.end(with: []) }, at: host.environment.now() + MetricsRequest.timeout)
     }
 
     /// Passes committed entries to the applier, with the proposals that wait for them.
@@ -134,7 +134,7 @@ final class ApplyQueue {
         }
         passedThrough = index
         isBehind = true
-        applier.submit(.apply(through: index, entries: entries, waiters: waiters.take(through: index)))
+        applier.submit(.apply(through: index, entries: entries, waiters: waiters.remove(through: index)))
     }
 
     /// Runs a state machine that is on the driver's queue. Usually there is only one batch, and no other request waits.

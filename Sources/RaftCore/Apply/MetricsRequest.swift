@@ -3,7 +3,7 @@ import Synchronization
 /// A call for the metrics of a node that waits for those of its state machine. Any thread may end it.
 final class MetricsRequest: Sendable {
     /// The longest wait for the state machine, in nanoseconds. Operators need the node's metrics most when it hangs.
-    static let patience: UInt64 = 1_000_000_000
+    static let timeout: UInt64 = 1_000_000_000
 
     private let metrics: RaftMetrics
     private let completion: @Sendable (RaftMetrics) -> Void

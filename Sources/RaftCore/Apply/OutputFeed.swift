@@ -137,7 +137,7 @@ package final class OutputFeed<Output: Sendable>: Sendable {
             while !Task.isCancelled {
                 let (batch, isFinished, id) = feed.state.withLock { state in
                     state.lastWait += 1
-                    return (take(from: &state), state.isFinished, state.lastWait)
+                    return (removeBatch(from: &state), state.isFinished, state.lastWait)
                 }
                 if batch != nil || isFinished { return batch }
                 await wait(as: id)
@@ -145,7 +145,7 @@ package final class OutputFeed<Output: Sendable>: Sendable {
             return nil
         }
 
-        private func take(from state: inout State) -> Batch? {
+        private func removeBatch(from state: inout State) -> Batch? {
             guard position < state.end else { return nil }
             // After a gap the reader reads the state again, which has the effects of all batches in the buffer.
             let isLate = position < state.first

@@ -56,7 +56,7 @@ package final class StateStore: @unchecked Sendable {
 
     /// Commits the transaction with the records that have changed.
     package func commit(_ state: inout FrameworkState) throws {
-        let changes = [Self.head(of: state)] + state.sessions.takeChangedRecords()
+        let changes = [Self.head(of: state)] + state.sessions.drainChangedRecords()
         try machine.commit(changes)
         remember(changes)
     }

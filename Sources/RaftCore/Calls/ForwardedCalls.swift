@@ -77,7 +77,7 @@ final class ForwardedCalls: Sendable {
     }
 
     /// Removes and returns the proposal of a command that was applied; nil if no call of this node waits for it.
-    func take(_ serial: UInt64, of run: MemberRun) -> Proposal? {
+    func removeProposal(_ serial: UInt64, of run: MemberRun) -> Proposal? {
         state.withLock { state in
             guard state.run == run, serial >= state.lowest, serial < state.next else { return nil }
             let call = state.remove(at: state.position(of: serial))
@@ -87,7 +87,7 @@ final class ForwardedCalls: Sendable {
     }
 
     /// Removes and returns the calls from `serial` on, in order, as long as `condition` is true.
-    func take(from serial: UInt64 = 0, while condition: (Call) -> Bool = { _ in true }) -> [Call] {
+    func removeCalls(from serial: UInt64 = 0, while condition: (Call) -> Bool = { _ in true }) -> [Call] {
         state.withLock { state in
             var taken: [Call] = []
             for position in state.position(of: max(serial, state.lowest))..<state.calls.count {

@@ -61,7 +61,7 @@ struct Forwarder {
 
     /// Adds calls whose entries were lost with this node's leadership, before the newer calls that are not sent yet.
     mutating func insert(lost: [Proposal], _ engine: RaftEngine, at now: Instant) {
-        let newer = calls.take(from: max(sentThrough, lostThrough) + 1).map(\.proposal)
+        let newer = calls.removeCalls(from: max(sentThrough, lostThrough) + 1).map(\.proposal)
         add(lost, engine, at: now)
         lostThrough = calls.last
         add(newer, engine, at: now)
@@ -149,17 +149,19 @@ struct Forwarder {
             // A command that was sent may be in the log already, so it gets more time.
             let first = engine.leadersObstacle(forTimeouts: 4) == nil ? sentThrough + 1 : 0
             let message = "the command was sent before, and may still be applied: \(refusal.message)"
-            fail(calls.take(from: first), sent: RaftError(.unknown, message, leader: refusal.leader), unsent: refusal)
+            fail(
+                calls.removeCalls(from: first), sent: RaftError(.unknown, message, leader: refusal.leader),
+                unsent: refusal)
         }
-        var ended = calls.take { $0.deadline <= now }
-        if !engine.expectsLeader { ended += calls.take(from: sentThrough + 1) }
+        var ended = calls.removeCalls { $0.deadline <= now }
+        if !engine.expectsLeader { ended += calls.removeCalls(from: sentThrough + 1) }
         guard !ended.isEmpty else { return }
         let error = errors.error(for: .notLeader(engine.leader), engine, at: now)
         let message = "this node has not applied the command in time: it may still be applied"
         fail(ended, sent: RaftError(.unknown, message, leader: error.leader), unsent: error)
     }
 
-    func failAll(sent: RaftError, unsent: RaftError) { fail(calls.take(), sent: sent, unsent: unsent) }
+    func failAll(sent: RaftError, unsent: RaftError) { fail(calls.removeCalls(), sent: sent, unsent: unsent) }
 
     /// Ends calls with an error. The outcome of a command that was sent is unknown (rule W8).
     private func fail(_ ended: [ForwardedCalls.Call], sent: RaftError, unsent: RaftError) {

@@ -118,7 +118,7 @@ final class PendingCalls {
 
     /// Keeps the proposals whose entries are not committed yet, until a later leader decides them (rule W2).
     func leadershipEnded(_ engine: RaftEngine, at now: Instant) {
-        undecided.add(applyQueue.waiters.take(after: applyQueue.dueThrough), engine.options, at: now)
+        undecided.add(applyQueue.waiters.remove(after: applyQueue.dueThrough), engine.options, at: now)
     }
 
     /// Decides the proposals of earlier leaderships, before the state machine gets the entries up to `index`.
@@ -131,12 +131,12 @@ final class PendingCalls {
     func willRestore(through index: LogIndex, _ engine: RaftEngine, at now: Instant) {
         // The snapshot's last entry is committed, so its term also decides the proposals behind it.
         decide(through: index, engine, at: now)
-        giveUp(applyQueue.waiters.take(through: index).all.map(\.proposal), .coveredBySnapshot)
+        giveUp(applyQueue.waiters.remove(through: index).all.map(\.proposal), .coveredBySnapshot)
     }
 
     private func decide(through index: LogIndex, _ engine: RaftEngine, at now: Instant) {
         let decision = undecided.decide(through: index, after: applyQueue.dueThrough, in: engine.log)
-        let newer = applyQueue.waiters.take(after: applyQueue.dueThrough)
+        let newer = applyQueue.waiters.remove(after: applyQueue.dueThrough)
         applyQueue.waiters.append(WaiterQueue(decision.committed + newer))
         giveUp(decision.covered, .coveredBySnapshot)
         let goesOn = { (proposal: Proposal) in proposal.isForwardable && engine.appliesSoon }
@@ -153,7 +153,7 @@ final class PendingCalls {
 
     /// Ends the calls that cannot wait for another leader any longer.
     func endOverdue(_ engine: RaftEngine, at now: Instant) {
-        if now >= undecided.nextCheck { giveUp(undecided.takeOverdue(engine, at: now), errors.abandoned(engine)) }
+        if now >= undecided.nextCheck { giveUp(undecided.removeOverdue(engine, at: now), errors.abandoned(engine)) }
         forwarder.update(engine, at: now)
     }
 
@@ -161,10 +161,10 @@ final class PendingCalls {
     func nextForwarded(_ engine: RaftEngine) -> Envelope? { undecided.isEmpty ? forwarder.nextMessage(engine) : nil }
 
     /// Ends all proposals that this node has appended. Their outcome is unknown (rules D4, D5).
-    func abandon(_ engine: RaftEngine) { giveUp(takeAllProposals(), errors.abandoned(engine)) }
+    func abandon(_ engine: RaftEngine) { giveUp(removeAllProposals(), errors.abandoned(engine)) }
 
-    private func takeAllProposals() -> [Proposal] {
-        undecided.takeAll() + applyQueue.waiters.take(after: .zero).map(\.proposal)
+    private func removeAllProposals() -> [Proposal] {
+        undecided.removeAll() + applyQueue.waiters.remove(after: .zero).map(\.proposal)
     }
 
     private func giveUp(_ proposals: [Proposal], _ error: RaftError) {
@@ -275,7 +275,7 @@ final class PendingCalls {
 
     private func close(unknown: RaftError, rejected: RaftError) {
         refusal = refusal ?? rejected
-        fail(takeAllProposals()[...], unknown)
+        fail(removeAllProposals()[...], unknown)
         forwarder.failAll(sent: unknown, unsent: rejected)
         for (_, read) in reads.sorted(by: { $0.key.rawValue < $1.key.rawValue }) { fail(read, rejected) }
         reads = [:]

@@ -21,7 +21,7 @@ struct UndecidedProposals {
     private var list: [(waiter: Waiter, since: Instant)] = []
     /// The batches of which a proposal was covered.
     private var brokenBatches: [ProposalGroup] = []
-    /// The time of the next call of `takeOverdue`; `distantFuture` if no proposal waits.
+    /// The time of the next call of `removeOverdue`; `distantFuture` if no proposal waits.
     private(set) var nextCheck = Instant.distantFuture
 
     var count: Int { list.count }
@@ -66,7 +66,7 @@ struct UndecidedProposals {
     ///
     /// A local caller waits as long as for a forwarded command, if this node can apply it. A remote client waits only
     /// for one election, because it can repeat its command on another node (rule W4).
-    mutating func takeOverdue(_ engine: RaftEngine, at now: Instant) -> [Proposal] {
+    mutating func removeOverdue(_ engine: RaftEngine, at now: Instant) -> [Proposal] {
         let timeout = engine.options.electionTimeout.upperBound
         let mayApply = engine.canServe && !engine.isRemoved
         var overdue: [Proposal] = []
@@ -79,7 +79,7 @@ struct UndecidedProposals {
         return overdue
     }
 
-    mutating func takeAll() -> [Proposal] {
+    mutating func removeAll() -> [Proposal] {
         defer { self = Self() }
         return list.map(\.waiter.proposal)
     }

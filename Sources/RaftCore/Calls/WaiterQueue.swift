@@ -31,10 +31,10 @@ struct WaiterQueue: Sendable {
     mutating func append(_ later: WaiterQueue) { all.append(contentsOf: later.all) }
 
     /// Removes and returns the first waiter if its entry is the one at `index`.
-    mutating func take(at index: LogIndex) -> Waiter? { firstIndex == index ? all.popFirst() : nil }
+    mutating func remove(at index: LogIndex) -> Waiter? { firstIndex == index ? all.popFirst() : nil }
 
     /// Removes and returns the waiters for entries up to `index`.
-    mutating func take(through index: LogIndex) -> WaiterQueue {
+    mutating func remove(through index: LogIndex) -> WaiterQueue {
         guard let last = all.last, last.id.index > index else {
             defer { self = WaiterQueue() }
             return self
@@ -45,7 +45,7 @@ struct WaiterQueue: Sendable {
     }
 
     /// Removes and returns the waiters for entries after `index`.
-    mutating func take(after index: LogIndex) -> [Waiter] {
+    mutating func remove(after index: LogIndex) -> [Waiter] {
         let taken = Array(all.drop { $0.id.index <= index })
         all.removeLast(taken.count)
         return taken

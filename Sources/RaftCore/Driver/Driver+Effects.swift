@@ -82,7 +82,7 @@ extension Driver {
             host.membershipChanged(engine)
         case .identityChanged: host.transport.updateIdentity(identity)
 
-        case .takeSnapshot(let order, let snapshot): snapshots.take(snapshot, order: order, &engine)
+        case .takeSnapshot(let order, let snapshot): snapshots.takeSnapshot(snapshot, order: order, &engine)
         case .restore(let snapshot):
             calls.willRestore(through: snapshot.last.index, engine, at: now)
             do { try snapshots.restore(snapshot, &engine) } catch { fail(error) }

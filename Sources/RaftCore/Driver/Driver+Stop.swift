@@ -22,7 +22,7 @@ extension Driver {
         phase = .failed
         observer.failed(failure)
         // Keep only the effects from before the failure: all pending calls end below.
-        let ordered = engine.takeEffects()
+        let ordered = engine.drainEffects()
         engine.fail(because: failure.reason)
         engine.effects = ordered
         calls.close(after: failure)

@@ -148,7 +148,7 @@ package struct EngineLog: Hashable, Sendable {
     /// Records that a write is durable. Returns false if the write was not pending.
     mutating func persisted(_ id: WriteID) -> Bool {
         guard let position = pendingWrites.firstIndex(where: { $0.id == id }) else { return false }
-        pendingWrites.take(at: position)
+        pendingWrites.removeElement(at: position)
         // The durable part ends before the lowest entry that is still being written (rule L11).
         var lowest = last.index.next
         for write in pendingWrites {

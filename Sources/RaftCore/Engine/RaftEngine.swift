@@ -171,7 +171,7 @@ package struct RaftEngine: Hashable, Sendable {
     }
 
     /// Removes and returns the effects of the steps so far.
-    package mutating func takeEffects() -> Effects {
+    package mutating func drainEffects() -> Effects {
         defer { effects = Effects() }
         return effects
     }
@@ -221,7 +221,7 @@ package struct RaftEngine: Hashable, Sendable {
     private mutating func persisted(_ id: WriteID) {
         let wasHardStatePending = log.isHardStatePending
         guard log.persisted(id) else { return }
-        if let done = times.writes.firstIndex(where: { $0.id == id }) { times.writes.take(at: done) }
+        if let done = times.writes.firstIndex(where: { $0.id == id }) { times.writes.removeElement(at: done) }
         log.evict(downTo: options.cacheBytes)
         if room.retried == id { retrySucceeded() }
         installationBecameDurable(id)
@@ -303,7 +303,7 @@ package struct RaftEngine: Hashable, Sendable {
         var entries = entries
         var hardStateChanged = hardStateChanged
         if room.isFull, repairs.isEmpty, !replacesLog, truncateAfter != nil || !entries.isEmpty {
-            takeRefusedAlong(
+            addRefusedEntries(
                 truncateAfter: &truncateAfter, entries: &entries, hardStateChanged: &hardStateChanged)
         }
         let brought = repairs.isEmpty ? entries : repairs

@@ -157,7 +157,7 @@ package struct Times: Sendable {
     /// The time when the leader is asked again for the reads that wait on this follower.
     var followerReads = Instant.distantFuture
     /// The time of this follower's last question for reads, and for how long it waits before it replaces the question.
-    var question = (asked: Instant.origin, patience: UInt64(0))
+    var question = (asked: Instant.origin, timeout: UInt64(0))
     /// The commit index in a leader's last request. It shows how far this node is behind (rule W9).
     var leaderCommit = LogIndex.zero
     /// The time of the request that has set `leaderCommit`.

@@ -119,10 +119,10 @@ struct AddressRepair {
         found = [:]
         for record in misplaced(engine) where engine.role == .leader {
             let id = record.member.id
-            var places = record.addresses
-            if case .reached(let address) = attempts[id] { places.append(address) }
-            places += configured[id] ?? []
-            _ = transport.findNode(id, at: places[...]) { [mailbox] result in
+            var candidates = record.addresses
+            if case .reached(let address) = attempts[id] { candidates.append(address) }
+            candidates += configured[id] ?? []
+            _ = transport.findNode(id, at: candidates[...]) { [mailbox] result in
                 if case .success(let address) = result { mailbox.post(.peer(.found(id, at: address))) }
             }
         }

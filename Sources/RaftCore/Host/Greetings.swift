@@ -25,9 +25,9 @@ final class PeerRuns: Sendable {
     /// Returns the last known run of `member`.
     func lastSeen(of member: Member) -> ProcessRun? { state.withLock { $0.seen[member] } }
 
-    /// Records a run of `member`, which was reached at its address, unless there is an objection to the run.
+    /// Records a run of `member`, which was reached at its address, unless there is a reason to refuse the run.
     func remember(_ member: Member, _ processRun: ProcessRun) {
-        guard processRun.startCounter > 0, objection(to: member, processRun) == nil else { return }
+        guard processRun.startCounter > 0, refusal(of: member, processRun) == nil else { return }
         state.withLock { state in
             guard let seen = state.seen[member] else {
                 if state.seen.count < Self.capacity { state.seen[member] = processRun }
@@ -41,7 +41,7 @@ final class PeerRuns: Sendable {
     /// Returns the reason why `processRun` cannot follow the last known run of `member`; nil if it can.
     ///
     /// Greetings of the same run may arrive in any order, so their terms are not compared.
-    func objection(to member: Member, _ processRun: ProcessRun) -> String? {
+    func refusal(of member: Member, _ processRun: ProcessRun) -> String? {
         guard processRun.startCounter > 0, let seen = lastSeen(of: member) else { return nil }
         if processRun.nonce == seen.nonce, processRun.startCounter == seen.startCounter { return nil }
         let what = "node \(member.id) shows start \(processRun.startCounter) in term \(processRun.term)"
@@ -67,7 +67,7 @@ struct Greetings {
     /// Members that have accepted this node.
     private var accepting: [NodeID] = []
     /// Members that have answered that this node has lost data.
-    private var objecting: [NodeID] = []
+    private var refusing: [NodeID] = []
 
     init(_ recovered: HardState) {
         recoveredHardState = recovered
@@ -75,15 +75,15 @@ struct Greetings {
     }
 
     /// The number of members that object to this node.
-    var objections: Int { objecting.count }
+    var refusals: Int { refusing.count }
 
-    /// Whether this node may have lost data: a member has objected, and no member has accepted the node.
-    var isDoubted: Bool { !objecting.isEmpty && accepting.isEmpty }
+    /// Whether this node may have lost data: a member has refused it, and no member has accepted it.
+    var isDoubted: Bool { !refusing.isEmpty && accepting.isEmpty }
 
     /// Keeps the last answer of `peer`.
-    mutating func record(_ peer: NodeID, objects: Bool) {
+    mutating func record(_ peer: NodeID, refuses: Bool) {
         accepting.removeAll { $0 == peer }
-        objecting.removeAll { $0 == peer }
-        if objects { objecting.append(peer) } else { accepting.append(peer) }
+        refusing.removeAll { $0 == peer }
+        if refuses { refusing.append(peer) } else { accepting.append(peer) }
     }
 }

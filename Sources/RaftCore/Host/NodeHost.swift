@@ -90,7 +90,7 @@ package final class NodeHost: @unchecked Sendable {
         case .disconnected(let id):
             directory.disconnected(id, isMember: engine.membership.slot(of: id) != nil)
             addresses.disconnected(id)
-        case .greeted(let peer, let objection): return try greeted(by: peer, objection: objection, engine)
+        case .greeted(let peer, let refusal): return try greeted(by: peer, refusal: refusal, engine)
         case .dialled(let id, let address): addresses.dialled(id, at: address, engine, now: now)
         case .configured(let configured): use(configured, engine, at: now)
         case .addressCheck: addresses.check(engine, at: now)
@@ -154,12 +154,12 @@ package final class NodeHost: @unchecked Sendable {
     /// Handles a member's answer to the greeting of this node. The member may remember a later state of this node than
     /// the node has on disk (rule M10).
     ///
-    /// A single objection may be wrong (rule N6). So this node does not participate until another member has accepted
+    /// A single refusal may be wrong (rule N6). So this node does not participate until another member has accepted
     /// it. When two members object, the node stops.
-    private func greeted(by peer: NodeID, objection: String?, _ engine: RaftEngine) throws(NodeFailure) -> Input? {
+    private func greeted(by peer: NodeID, refusal: String?, _ engine: RaftEngine) throws(NodeFailure) -> Input? {
         guard !engine.hasFailed, engine.mayBeToldOfAmnesia(by: peer) else { return nil }
-        greetings.record(peer, objects: objection != nil)
-        guard let reason = objection, greetings.objections > 1 else {
+        greetings.record(peer, refuses: refusal != nil)
+        guard let reason = refusal, greetings.refusals > 1 else {
             return greetings.isDoubted == engine.isDoubted ? nil : .doubted(greetings.isDoubted)
         }
         // The other members accept the node after its next start, with a new incarnation. Two nodes may run on copies
@@ -194,8 +194,8 @@ extension NodeHost: TransportReceiver {
 
     package var processRun: ProcessRun { runs.own }
 
-    package func objection(to member: Member, processRun: ProcessRun) -> String? {
-        runs.objection(to: member, processRun)
+    package func refusal(of member: Member, processRun: ProcessRun) -> String? {
+        runs.refusal(of: member, processRun)
     }
 
     /// Returns the last run of `member` that this node has seen.
@@ -203,11 +203,11 @@ extension NodeHost: TransportReceiver {
 
     package func reached(_ member: Member, processRun: ProcessRun) {
         runs.remember(member, processRun)
-        mailbox.post(.peer(.greeted(by: member.id, objection: nil)))
+        mailbox.post(.peer(.greeted(by: member.id, refusal: nil)))
         mailbox.post(.input(.reached(member, processRun.versions)))
     }
 
     package func refusedAsAmnesiac(by peer: NodeID, _ reason: String) {
-        mailbox.post(.peer(.greeted(by: peer, objection: reason)))
+        mailbox.post(.peer(.greeted(by: peer, refusal: reason)))
     }
 }

@@ -5,8 +5,8 @@ enum PeerNews: Sendable {
     /// A member has connected to this node.
     case connected(NodeID, clientAddresses: [String])
     case disconnected(NodeID)
-    /// A member has answered the greeting of this node. It accepts this node if it has no objection.
-    case greeted(by: NodeID, objection: String?)
+    /// A member has answered the greeting of this node. It accepts this node if it has no refusal.
+    case greeted(by: NodeID, refusal: String?)
     /// The transport has reached a member at this address; nil if none of its addresses leads to it.
     case dialled(NodeID, at: String?)
     /// The member addresses in this node's settings.

@@ -27,7 +27,7 @@ public final class SnapshotSink {
     /// C10).
     public let version: Int
     private let pieceSize: Int
-    private let take: (UnsafeRawBufferPointer) throws -> Void
+    private let consume: (UnsafeRawBufferPointer) throws -> Void
     private var buffer: [UInt8] = []
     private var failure: (any Error)?
 
@@ -35,13 +35,13 @@ public final class SnapshotSink {
     /// - Parameters:
     ///   - pieceSize: The number of bytes to collect before they are passed on. Larger pieces are passed on directly.
     ///   - version: The version of the state machine.
-    ///   - take: Receives the bytes.
+    ///   - consume: Receives the bytes.
     public init(
-        pieceSize: Int = 256 << 10, version: Int = 1, _ take: @escaping (UnsafeRawBufferPointer) throws -> Void
+        pieceSize: Int = 256 << 10, version: Int = 1, _ consume: @escaping (UnsafeRawBufferPointer) throws -> Void
     ) {
         self.version = version
         self.pieceSize = max(1, pieceSize)
-        self.take = take
+        self.consume = consume
         buffer.reserveCapacity(self.pieceSize)
     }
 
@@ -80,7 +80,7 @@ public final class SnapshotSink {
     private func hand(_ bytes: UnsafeRawBufferPointer) throws {
         if let failure { throw failure }
         do {
-            try take(bytes)
+            try consume(bytes)
         } catch {
             failure = error
             throw error

@@ -42,7 +42,7 @@ package struct Peer: Hashable, Sendable {
 /// Messages go one way and may be lost, repeated, delayed and reordered (rule N2): the engine sends lost messages
 /// again. A transport
 /// - authenticates both ends of a connection before it delivers anything (rule N1);
-/// - tells each end the other's ``ProcessRun``, and closes a connection to which the receiver objects (rule M10);
+/// - tells each end the other's ``ProcessRun``, and closes a connection that the receiver refuses (rule M10);
 /// - drops a message that is addressed to another member than the connected one;
 /// - carries formation messages only (`Envelope.isFormation`) while one end has no cluster identity (rule M9).
 ///
@@ -117,15 +117,15 @@ package protocol TransportReceiver: AnyObject, Sendable {
     var processRun: ProcessRun { get }
     /// Returns why `member` cannot be the member that was seen before, in one line; nil if it can be (rule M10).
     ///
-    /// Called once for each greeting that is otherwise correct. If there is an objection, the connection is refused
+    /// Called once for each greeting that is otherwise correct. If there is a refusal, the connection is refused
     /// with this text. Default: nil.
-    func objection(to member: Member, processRun: ProcessRun) -> String?
+    func refusal(of member: Member, processRun: ProcessRun) -> String?
     /// Reports which run of a member answers at its address.
     ///
     /// Called only for connections that this node has opened. A node that connects to this one may be wrong about its
     /// own identity, so its greeting is not remembered (rule N6). Default: does nothing.
     func reached(_ member: Member, processRun: ProcessRun)
-    /// Reports that a node objects to this one, in reply to a connection that this node has opened (rule N6). Default:
+    /// Reports that a node refuses this one, in reply to a connection that this node has opened (rule N6). Default:
     /// does nothing.
     func refusedAsAmnesiac(by id: NodeID, _ reason: String)
 }
@@ -134,7 +134,7 @@ extension TransportReceiver {
     package func received(one envelope: Envelope) { received([envelope]) }
     package func dialled(_ id: NodeID, at address: String?) {}
     package var processRun: ProcessRun { .unknown }
-    package func objection(to member: Member, processRun: ProcessRun) -> String? { nil }
+    package func refusal(of member: Member, processRun: ProcessRun) -> String? { nil }
     package func reached(_ member: Member, processRun: ProcessRun) {}
     package func refusedAsAmnesiac(by id: NodeID, _ reason: String) {}
     package func unreachable(_ id: NodeID, _ reason: String) {}

@@ -68,7 +68,7 @@ struct LatencyTracker {
     /// Records that all entries up to `index` are committed, and that the state machine can apply them.
     /// - Parameter count: the number of newly committed entries.
     mutating func committed(through index: LogIndex, count: Int = 1, at now: Instant) {
-        appended.take(through: index.rawValue, at: now, into: &commits)
+        appended.recordDurations(through: index.rawValue, at: now, into: &commits)
         ordered.set(index.rawValue, at: now, count: count)
     }
 
@@ -76,17 +76,17 @@ struct LatencyTracker {
     mutating func abandoned() { appended = Marks() }
 
     mutating func applied(through index: LogIndex, at now: Instant) {
-        ordered.take(through: index.rawValue, at: now, into: &applications)
+        ordered.recordDurations(through: index.rawValue, at: now, into: &applications)
     }
 
     mutating func readRequested(_ id: UInt64, at now: Instant) { reads.set(id, at: now, count: 1) }
 
     mutating func readConfirmed(_ id: UInt64, at now: Instant) {
-        guard let requested = reads.take(id) else { return }
+        guard let requested = reads.removeStart(id) else { return }
         confirmations.record(now - requested)
     }
 
-    mutating func readFailed(_ id: UInt64) { _ = reads.take(id) }
+    mutating func readFailed(_ id: UInt64) { _ = reads.removeStart(id) }
 
     /// Ends a period of measurement. The driver calls this about once a second.
     mutating func mark() {
@@ -116,7 +116,7 @@ private struct Marks {
         marks.append((position, now, count))
     }
 
-    mutating func take(through position: UInt64, at now: Instant, into durations: inout Durations) {
+    mutating func recordDurations(through position: UInt64, at now: Instant, into durations: inout Durations) {
         while !marks.isEmpty, marks[0].position <= position {
             let mark = marks.removeFirst()
             durations.record(now - mark.at, times: mark.count)
@@ -125,7 +125,7 @@ private struct Marks {
 
     /// Removes the mark at `position` and returns its time. Usually it is the first one, because reads are mostly
     /// answered in order.
-    mutating func take(_ position: UInt64) -> Instant? {
+    mutating func removeStart(_ position: UInt64) -> Instant? {
         guard let last = marks.last, position <= last.position,
             let found = marks.firstIndex(where: { $0.position >= position }), marks[found].position == position
         else { return nil }

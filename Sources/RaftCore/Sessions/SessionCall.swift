@@ -65,7 +65,7 @@ package struct SessionSerials: Sendable {
     package var lowestUnanswered: UInt64 { waiting.first ?? next }
 
     /// Returns the serial for the next command; nil while too many commands wait for their results.
-    package mutating func take() -> UInt64? {
+    package mutating func reserveSerial() -> UInt64? {
         guard next - lowestUnanswered < window, next < maximumWireValue - 1 else { return nil }
         defer { next += 1 }
         waiting.append(next)

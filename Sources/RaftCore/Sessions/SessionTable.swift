@@ -29,7 +29,7 @@ package struct SessionTable: Sendable {
     private var oldest = LogIndex.zero
     private var newest = LogIndex.zero
     private var lastRank: UInt64 = 0
-    /// The client sessions that have changed since `takeChangedRecords`; nil if no state on disk needs to know.
+    /// The client sessions that have changed since `drainChangedRecords`; nil if no state on disk needs to know.
     private var changed: [LogIndex]?
     /// The library of the cluster. Session entries change it too, and it travels in the same records (rule C17).
     var library: LibraryUse? { didSet { hasLibraryChanged = true } }
@@ -234,7 +234,7 @@ extension SessionTable {
     private static let membersKey: Int64 = -1
     private static let libraryKey: Int64 = -2
 
-    /// Begins to keep track of the changes for `takeChangedRecords`.
+    /// Begins to keep track of the changes for `drainChangedRecords`.
     mutating func recordChanges() { changed = [] }
 
     func encodeHead(to writer: inout ByteWriter) {
@@ -246,7 +246,7 @@ extension SessionTable {
         sessions.keys.sorted().map(record) + [membersRecord] + (library == nil ? [] : [libraryRecord])
     }
 
-    mutating func takeChangedRecords() -> [StateRecord] {
+    mutating func drainChangedRecords() -> [StateRecord] {
         var records: [StateRecord] = []
         for index in changed?.sorted() ?? [] where records.last?.key != Int64(index.rawValue) {
             records.append(record(of: index))

@@ -56,15 +56,15 @@ package enum SnapshotBody {
     /// Passes the state machine's data to `take`, and verifies the checksum of the whole snapshot.
     package static func read(
         _ snapshot: Snapshot, from reader: any SnapshotReader, isCancelled: () -> Bool,
-        _ take: (SnapshotSource) throws -> Void
+        _ consume: (SnapshotSource) throws -> Void
     ) throws {
-        try readState(snapshot, from: reader, isCancelled: isCancelled) { try take($1) }
+        try readState(snapshot, from: reader, isCancelled: isCancelled) { try consume($1) }
     }
 
     /// Reads a snapshot as `read` does, and also passes the framework's record to `take`.
     package static func readState(
         _ snapshot: Snapshot, from reader: any SnapshotReader, isCancelled: () -> Bool,
-        _ take: ([UInt8], SnapshotSource) throws -> Void
+        _ consume: ([UInt8], SnapshotSource) throws -> Void
     ) throws {
         var offset: UInt64 = 0
         var found: UInt32 = 0
@@ -88,7 +88,7 @@ package enum SnapshotBody {
             }
             let record = try source.read(Int(try source.read(UInt32.self)))
             do {
-                try take(record, source)
+                try consume(record, source)
             } catch {
                 throw StorageError(.damaged, "snapshot \(snapshot.id) cannot be read by the state machine: \(error)")
             }

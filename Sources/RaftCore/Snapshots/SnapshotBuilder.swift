@@ -28,7 +28,7 @@ final class SnapshotBuilder: Sendable {
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
     /// Writes a snapshot of `view`. The applier calls this on its own queue.
-    func take(_ order: UInt64, _ snapshot: Snapshot, from view: StateView) {
+    func writeSnapshot(_ order: UInt64, _ snapshot: Snapshot, from view: StateView) {
         // After a start, a state on disk may be ahead of the entries that were ordered (rule C5). If it were saved with
         // another index, a node that restores it would apply entries twice, or never.
         guard view.applied == snapshot.last.index else {
@@ -46,7 +46,7 @@ final class SnapshotBuilder: Sendable {
     }
 
     /// Writes an empty body, for a witness or for a state on disk. Any thread may call this.
-    func takePosition(_ order: UInt64, _ snapshot: Snapshot) {
+    func writeEmptyBody(_ order: UInt64, _ snapshot: Snapshot) {
         write(order, snapshot) { writer in
             try writer.finish(as: snapshot)
             return snapshot

@@ -106,7 +106,7 @@ final class SnapshotCarrier: Job {
     private func read(
         _ snapshot: Snapshot, at offset: UInt64, count: Int, _ state: inout State
     ) throws -> [UInt8] {
-        var body = try takeBody(of: snapshot.id, &state)
+        var body = try claimBody(of: snapshot.id, &state)
         defer { state.bodies.append(body) }
         var progress = (offset == 0 ? nil : body.progress) ?? pace.begin(takingTurns: false)
         pace.wait(before: count, &progress, on: serialQueue)
@@ -132,7 +132,7 @@ final class SnapshotCarrier: Job {
         return bytes
     }
 
-    private func takeBody(of id: SnapshotID, _ state: inout State) throws -> Body {
+    private func claimBody(of id: SnapshotID, _ state: inout State) throws -> Body {
         if let at = state.bodies.firstIndex(where: { $0.id == id }) { return state.bodies.remove(at: at) }
         state.keep(id, try store.open(id))
         return state.bodies.removeLast()

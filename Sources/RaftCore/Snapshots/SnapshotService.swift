@@ -37,7 +37,7 @@ final class SnapshotService {
     // MARK: Taking and restoring
 
     /// Writes a snapshot of the state after all entries that were ordered so far.
-    func take(_ snapshot: Snapshot, order: UInt64, _ engine: inout RaftEngine) {
+    func takeSnapshot(_ snapshot: Snapshot, order: UInt64, _ engine: inout RaftEngine) {
         let report: @Sendable (SnapshotResult) -> Void = { [mailbox = host.mailbox] in
             mailbox.post(.input(.snapshotTaken(order, $0)))
         }
@@ -45,7 +45,7 @@ final class SnapshotService {
         // A witness with a state on disk may have to apply entries again, so it waits for the state too (rule C13).
         guard !snapshot.isInState, !(engine.isWitness && engine.snapshots.isStored) else {
             let request = ApplyRequest.sync(through: snapshot.last.index) { failure in
-                if let failure { report(.failed(failure)) } else { builder.takePosition(order, snapshot) }
+                if let failure { report(.failed(failure)) } else { builder.writeEmptyBody(order, snapshot) }
             }
             return applyQueue.submit(request, &engine)
         }
@@ -54,9 +54,9 @@ final class SnapshotService {
         let request = ApplyRequest.view { result in
             // A witness has no state, so its snapshot contains only a position (rule X2). It waits for its turn in the
             // applier, because the log may be compacted afterwards.
-            if isWitness { return builder.takePosition(order, snapshot) }
+            if isWitness { return builder.writeEmptyBody(order, snapshot) }
             switch result {
-            case .success(let view?): builder.take(order, snapshot, from: view)
+            case .success(let view?): builder.writeSnapshot(order, snapshot, from: view)
             case .success(nil): report(.impossible("this state machine does not support snapshots"))
             case .failure(let error): report(.failed("the state machine could not take a snapshot: \(error)"))
             }

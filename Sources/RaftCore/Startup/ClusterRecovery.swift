@@ -59,9 +59,9 @@ package final class ClusterRecovery {
     ) throws -> (StorageError?, Incarnation) {
         do {
             guard let store, let mark = try store.read() else { return (nil, .unknown) }
-            let objection = mark.objection(to: found, of: node, location: store.location, data: data)
-            if let objection, objection.code != .amnesiac { throw objection }
-            return (objection, mark.member.incarnation)
+            let refusal = mark.refusal(of: found, of: node, location: store.location, data: data)
+            if let refusal, refusal.code != .amnesiac { throw refusal }
+            return (refusal, mark.member.incarnation)
         } catch let error as StorageError where error.code == .damaged {
             // A damaged mark proves nothing.
             return (nil, .unknown)

@@ -59,8 +59,8 @@ package final class MarkedStorage: CompleteStorage {
     package func recover() throws -> RecoveredLog {
         var recovered = try inner.recover()
         let mark = try readMark()
-        let objection = mark?.objection(to: recovered, of: node, location: store.location, data: inner.place?.path)
-        if let mark, let error = objection {
+        let refusal = mark?.refusal(of: recovered, of: node, location: store.location, data: inner.place?.path)
+        if let mark, let error = refusal {
             guard error.code == .amnesiac else { throw error }
             recovered.amnesia = Amnesia(mark: mark, error: error)
         }

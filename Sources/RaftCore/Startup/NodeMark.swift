@@ -106,8 +106,8 @@ extension NodeMark {
     /// - Parameters:
     ///   - location: The location of the mark, for the message.
     ///   - data: The data directory, for the message.
-    package func objection(
-        to recovered: RecoveredLog, of node: NodeID, location: String, data: String? = nil
+    package func refusal(
+        of recovered: RecoveredLog, of node: NodeID, location: String, data: String? = nil
     ) -> StorageError? {
         guard member.id == node else {
             return StorageError(

@@ -11,7 +11,7 @@ struct WorkingCopy {
     init(_ machine: some StateMachine, store: StateStore?, _ storage: any LogStorage) {
         let applier = Applier(
             machine, stored: store.map { StoredState($0, readers: ReaderPool(limit: 0) { NoQueue() }) },
-            in: ApplierContext(queue: NoQueue(), storage: storage, report: { [outcome] in outcome.take($0) }))
+            in: ApplierContext(queue: NoQueue(), storage: storage, report: { [outcome] in outcome.record($0) }))
         self.applier = applier
         // Only this copy counts from now on, so any library may make it. The first leader records its own (rule C17).
         applier.state.ownLibrary = nil
@@ -23,7 +23,7 @@ struct WorkingCopy {
     }
 
     func restore(_ snapshot: Snapshot, from body: any SnapshotReader) throws {
-        try run(.restore(snapshot) { [outcome] in outcome.take($0) })
+        try run(.restore(snapshot) { [outcome] in outcome.record($0) })
         guard let restoration = outcome.restoration else { return }
         try SnapshotBody.readState(snapshot, from: body, isCancelled: { false }) {
             try restoration.restore($0, from: $1)
@@ -38,8 +38,8 @@ struct WorkingCopy {
     /// Tells the state machine of the new cluster, and returns its state.
     func view(beginningAt beginning: ClusterRecovery.Beginning) throws -> StateView {
         try beginNewCluster(beginning.wallClock)
-        try run(.view { [outcome] in outcome.take($0) })
-        guard let view = try outcome.takeView() else {
+        try run(.view { [outcome] in outcome.record($0) })
+        guard let view = try outcome.removeView() else {
             throw StorageError(
                 .misuse, "this state machine does not support snapshots, and a new cluster begins with one")
         }
@@ -63,7 +63,7 @@ private final class Outcome: Sendable {
 
     private let state = Mutex(State())
 
-    func take(_ report: Mail) {
+    func record(_ report: Mail) {
         let failure: StorageError
         switch report {
         case .entryMissing(let index): failure = StorageError(.damaged, "log entry \(index) is missing")
@@ -76,15 +76,15 @@ private final class Outcome: Sendable {
         state.withLock { $0.failure = failure }
     }
 
-    func take(_ view: Result<StateView?, any Error>) { state.withLock { $0.view = view } }
+    func record(_ view: Result<StateView?, any Error>) { state.withLock { $0.view = view } }
 
-    func take(_ restoration: Restoration) { state.withLock { $0.restoration = restoration } }
+    func record(_ restoration: Restoration) { state.withLock { $0.restoration = restoration } }
 
     func check() throws {
         if let failure = state.withLock({ $0.failure }) { throw failure }
     }
 
-    func takeView() throws -> StateView? { try state.withLock { $0.view.take() }?.get() }
+    func removeView() throws -> StateView? { try state.withLock { $0.view.take() }?.get() }
 
     var restoration: Restoration? { state.withLock { $0.restoration } }
 }

@@ -47,7 +47,7 @@ extension Array {
 
     /// Removes the element at `position`. Usually this is the last one, for which this method takes a quarter of the
     /// time of `remove(at:)`.
-    mutating func take(at position: Int) {
+    mutating func removeElement(at position: Int) {
         if position == count - 1 { removeLast() } else { remove(at: position) }
     }
 

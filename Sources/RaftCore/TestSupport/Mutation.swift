@@ -67,7 +67,7 @@ package enum Mutation: String, CaseIterable, Sendable {
     case recoverInTwoCommits
     // The transport on sockets.
     case deliverBeforeGreeting, acceptOtherName, acceptOtherCluster, believeSender, deliverToFormerIncarnation
-    case carryAllWithoutCluster, ignoreObjections, skipFrameChecksum, unboundedFrames, admitAnyUser
+    case carryAllWithoutCluster, ignoreRefusals, skipFrameChecksum, unboundedFrames, admitAnyUser
     case unboundedQueue, keepForAbsentPeers, redialWithoutPause
 
     /// Whether this build was made from the copy of the sources that has the switches.

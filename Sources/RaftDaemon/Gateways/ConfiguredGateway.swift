@@ -61,7 +61,7 @@ struct ConfiguredGateway: Sendable {
         options.listener.sockets.allowInsecureTCP = allowInsecureTCP
         options.listener.sockets.maximumConnections = budget.clients(
             wanted: maximumConnections, by: key("maximumConnections"), tracer: context.tracer)
-        options.listener.sockets.admit = { raft.objection(toClient: $0) }
+        options.listener.sockets.admit = { raft.refusal(ofClient: $0) }
         options.listener.sockets.tracer = context.tracer
         return options
     }

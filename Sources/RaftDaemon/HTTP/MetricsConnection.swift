@@ -108,7 +108,7 @@ final class MetricsConnection: ChannelInboundHandler {
 
     /// The reason why the client may use only the probes; nil if it may use everything. Each role includes `read`.
     private var refusal: String? {
-        if let owner = connection.owner { return server.source?.objection(owner) }
+        if let owner = connection.owner { return server.source?.refusal(owner) }
         return connection.role == nil ? "the client has no certificate: use one with the role read" : nil
     }
 

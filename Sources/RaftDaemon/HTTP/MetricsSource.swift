@@ -11,7 +11,7 @@ struct MetricsSource: Sendable {
     /// Returns the data of the page; nil if the node has none that is recent.
     var cluster: @Sendable () -> String?
     /// Returns why the owner of a certificate may not read the metrics and the page, or nil.
-    var objection: @Sendable (CertifiedIdentity) -> String?
+    var refusal: @Sendable (CertifiedIdentity) -> String?
 }
 
 extension MetricsSource {
@@ -21,6 +21,6 @@ extension MetricsSource {
         self.init(
             liveness: { service.liveness }, readiness: { service.metrics.health.readiness(asVoter: $0) },
             metrics: { service.metrics.reports.get($0) }, cluster: { document.text },
-            objection: { raft.objection(toClient: $0) })
+            refusal: { raft.refusal(ofClient: $0) })
     }
 }

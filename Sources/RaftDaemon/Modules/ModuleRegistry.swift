@@ -50,7 +50,7 @@ package struct ModuleRegistry: Sendable {
     }
 
     private static func check(name: String, of what: String) throws(DaemonError) {
-        if SettingType.name.complaint(name) == nil, !name.contains(".") { return }
+        if SettingType.name.problem(name) == nil, !name.contains(".") { return }
         throw DaemonError(
             .usage,
             "“\(name)” is not a valid name for a \(what): use 1 to 64 letters, digits, hyphens and underscores")

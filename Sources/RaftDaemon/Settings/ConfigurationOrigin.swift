@@ -1,7 +1,7 @@
 /// The place where the value of a setting comes from.
 package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
     /// The default in the table of keys.
-    case standard
+    case `default`
     /// A place in a file. Line and column count from 1.
     case file(String, line: Int, column: Int)
     /// The environment variable with this name.
@@ -11,7 +11,7 @@ package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .standard: "default"
+        case .default: "default"
         case .file(let path, let line, let column): "\(path):\(line):\(column)"
         case .environment(let name): "environment variable \(name)"
         case .commandLine(let text): "--set \(text)"

@@ -35,7 +35,7 @@ package struct ConfigurationSettings: Sendable {
     /// Returns whether the user has set a value, which may be equal to the default.
     package func isSet(_ name: String) -> Bool {
         guard let origin = origin(name) else { return false }
-        return origin != .standard
+        return origin != .default
     }
 
     /// Returns the value of a text setting.
@@ -81,7 +81,7 @@ package struct ConfigurationSettings: Sendable {
         if let element = problem.element, let elements = entry?.elements, elements.indices.contains(element) {
             origin = elements[element]
         }
-        return ConfigurationError(key: problem.key, at: origin == .standard ? nil : origin, problem.message)
+        return ConfigurationError(key: problem.key, at: origin == .default ? nil : origin, problem.message)
     }
 
     private func parse<Value>(_ name: String, _ convert: (String) -> Value?) throws(ConfigurationError) -> Value {

@@ -90,7 +90,7 @@ extension ConfigurationSource {
                 add(section: name)
                 if !Self.isNull(valueNode) { try visit(valueNode, section: name, path: path, table: table) }
             } else {
-                throw ConfigurationError(at: origin, table.complaint(aboutUnknown: name))
+                throw ConfigurationError(at: origin, table.problem(aboutUnknown: name))
             }
         }
     }
@@ -121,9 +121,9 @@ extension ConfigurationSource {
                 guard case .scalar(let scalar) = element, !isNull(element) else {
                     throw wrong("an element is not text", at: place)
                 }
-                if let complaint = key.type.complaint(scalar.string) {
-                    let complaint = ValueComplaint(text: scalar.string, complaint: complaint)
-                    throw ConfigurationError(key: key.name, at: place, complaint.message(for: key))
+                if let problem = key.type.problem(scalar.string) {
+                    let problem = InvalidValue(text: scalar.string, problem: problem)
+                    throw ConfigurationError(key: key.name, at: place, problem.message(for: key))
                 }
                 texts.append(scalar.string)
                 origins.append(place)

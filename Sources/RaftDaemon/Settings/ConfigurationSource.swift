@@ -25,8 +25,10 @@ struct ConfigurationSource: Sendable {
     /// Creates the source of the defaults.
     init(standardsOf table: ConfigurationTable) {
         for key in table.keys {
-            guard let standard = key.standard else { continue }
-            set(key, Entry(value: standard, origin: .standard, elements: standard.elements.map { _ in .standard }))
+            guard let defaultValue = key.defaultValue else { continue }
+            set(
+                key, Entry(value: defaultValue, origin: .default, elements: defaultValue.elements.map { _ in .default })
+            )
         }
     }
 
@@ -41,7 +43,7 @@ struct ConfigurationSource: Sendable {
             let name = String(setting[..<equals])
             guard let key = table[name] else {
                 guard table.isSection(name) else {
-                    throw ConfigurationError(at: origin, table.complaint(aboutUnknown: name))
+                    throw ConfigurationError(at: origin, table.problem(aboutUnknown: name))
                 }
                 let contents = table.contents(ofSection: name).joined(separator: ", ")
                 throw ConfigurationError(at: origin, "\(name) is a section: set one of its keys: \(contents)")
@@ -61,7 +63,7 @@ struct ConfigurationSource: Sendable {
                     ignoredVariables.append(variable)
                     continue
                 }
-                throw ConfigurationError(at: origin, table.complaint(aboutUnknownVariable: variable))
+                throw ConfigurationError(at: origin, table.problem(aboutUnknownVariable: variable))
             }
             try set(key, text: text, origin)
         }
@@ -77,7 +79,7 @@ struct ConfigurationSource: Sendable {
                 guard let path = key.type.path(text) else { return text }
                 guard let whole = folder.resolve(String(path)) else {
                     // The module with this default may not be in use.
-                    if origin == .standard { return text }
+                    if origin == .default { return text }
                     throw ConfigurationError(
                         key: key.name, at: origin,
                         "“\(text)” is relative, but settings from a pipe have no base directory: write the absolute "

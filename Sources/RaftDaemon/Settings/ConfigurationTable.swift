@@ -56,7 +56,7 @@ package struct ConfigurationTable: Sendable {
     }
 
     /// Returns an error such as `unknown key raft.heartbeet; did you mean raft.heartbeat?`.
-    func complaint(aboutUnknown name: String) -> String {
+    func problem(aboutUnknown name: String) -> String {
         // Do not suggest the section in which the key is already.
         let candidates = keys.map(\.name) + sections.sorted().filter { !name.hasPrefix($0 + ".") }
         if let near = Suggestion.nearest(to: name, among: candidates) {
@@ -66,7 +66,7 @@ package struct ConfigurationTable: Sendable {
     }
 
     /// Returns an error such as `is not a setting; did you mean RAFTD_RAFT_HEARTBEAT?`.
-    func complaint(aboutUnknownVariable variable: String) -> String {
+    func problem(aboutUnknownVariable variable: String) -> String {
         let candidates = keys.map { environmentVariable(of: $0) }
         if let near = Suggestion.nearest(to: variable, among: candidates) {
             return "is not a setting; did you mean \(near)?"
@@ -98,8 +98,8 @@ package struct ConfigurationTable: Sendable {
     package var markdown: String {
         var lines = ["| key | accepted | default | meaning |", "|---|---|---|---|"]
         for key in keys {
-            let standard = key.standard.map { "`\($0)`" } ?? ""
-            lines.append("| `\(key.name)` | \(key.type.accepted) | \(standard) | \(key.summary). |")
+            let defaultValue = key.defaultValue.map { "`\($0)`" } ?? ""
+            lines.append("| `\(key.name)` | \(key.type.accepted) | \(defaultValue) | \(key.summary). |")
         }
         return lines.joined(separator: "\n") + "\n"
     }

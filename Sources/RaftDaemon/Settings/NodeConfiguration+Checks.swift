@@ -145,7 +145,7 @@ extension NodeConfiguration {
             let origin = settings.origin(key)
             hints.append(
                 ConfigurationHint(
-                    key: key, origin: origin == .standard ? nil : origin, isIgnored: isIgnored, message: message))
+                    key: key, origin: origin == .default ? nil : origin, isIgnored: isIgnored, message: message))
         }
         if let own = members.first(where: { $0.id == id })?.address {
             if !advertise.contains(own) {

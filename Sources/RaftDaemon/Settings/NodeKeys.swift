@@ -11,7 +11,7 @@ extension ConfigurationTable {
         func names(_ kind: RaftModule.Kind) -> [String] { modules.filter { $0.kind == kind }.map(\.name) }
         let minute = Duration.seconds(60)
         let hour = minute * 60
-        let standard = RaftOptions()
+        let defaults = RaftOptions()
         var keys: [SettingKey] = [
             SettingKey(
                 "cluster", .name, default: "raft",
@@ -67,7 +67,7 @@ extension ConfigurationTable {
             SettingKey(
                 "tls.revokedKeys",
                 .list("a list of SHA-256 fingerprints of public keys, each of 64 hexadecimal digits") {
-                    KeyFingerprint($0) == nil ? KeyFingerprint.complaint : nil
+                    KeyFingerprint($0) == nil ? KeyFingerprint.problem : nil
                 },
                 default: [],
                 summary:
@@ -95,21 +95,21 @@ extension ConfigurationTable {
                 summary: "Form a new cluster from exactly these members, if none of them belongs to a cluster yet"),
             SettingKey(
                 "raft.heartbeat", .duration(in: .milliseconds(1)...hour),
-                default: .text(DurationText(standard.heartbeatInterval).description),
+                default: .text(DurationText(defaults.heartbeatInterval).description),
                 summary: "The time between two heartbeats of a leader"),
             SettingKey(
                 "raft.election", .durationRange,
-                default: .text(DurationRangeText(standard.electionTimeout).description),
+                default: .text(DurationRangeText(defaults.electionTimeout).description),
                 summary: "The range of random election timeouts; the shortest is at least twice the heartbeat"),
             SettingKey(
-                "raft.electionPriority", .integer(in: 0...10), default: .integer(standard.electionPriority),
+                "raft.electionPriority", .integer(in: 0...10), default: .integer(defaults.electionPriority),
                 summary:
                     "10 for a normal node; with a lower priority this node campaigns later, and hands leadership over "
                     + "to a healthy node with a higher priority"
             ),
             SettingKey(
                 "raft.diskStall", .duration(in: .milliseconds(2)...hour),
-                default: .text(DurationText(standard.diskStall).description),
+                default: .text(DurationText(defaults.diskStall).description),
                 summary: "How long one disk write of a leader may take before the leader hands over or steps down; at "
                     + "least twice the heartbeat"),
             SettingKey(
@@ -118,15 +118,15 @@ extension ConfigurationTable {
             ),
             SettingKey(
                 "raft.snapshotInterval", .duration(in: .zero...hour * 24),
-                default: .text(DurationText(standard.snapshotInterval).description),
+                default: .text(DurationText(defaults.snapshotInterval).description),
                 summary: "The time between two snapshots, at least 1s; 0s disables this trigger"),
             SettingKey(
                 "raft.sessionTimeout", .duration(in: .seconds(1)...hour * 8760),
-                default: .text(DurationText(standard.sessionTimeout).description),
+                default: .text(DurationText(defaults.sessionTimeout).description),
                 summary: "How long a client session may be unused before it expires; the value of the leader applies"),
         ]
         keys += RaftLimit.all.map { limit in
-            let value = standard[keyPath: limit.path]
+            let value = defaults[keyPath: limit.path]
             return SettingKey(
                 limit.key, limit.isBytes ? .bytes(in: limit.range) : .integer(in: limit.range),
                 default: limit.isBytes ? .text(ByteCountText(value).description) : .integer(value),

@@ -4,7 +4,7 @@ public struct SettingKey: Sendable {
     /// The name of the setting. In the settings of a module it has no section, as in `directory`.
     public internal(set) var name: String
     package let type: SettingType
-    package let standard: SettingValue?
+    package let defaultValue: SettingValue?
     package let summary: String
 
     /// Declares a setting.
@@ -18,7 +18,7 @@ public struct SettingKey: Sendable {
     ) {
         self.name = name
         self.type = type
-        standard = `default`
+        defaultValue = `default`
         self.summary = summary
     }
 
@@ -30,13 +30,13 @@ public struct SettingKey: Sendable {
 
     /// Returns the value in `text`, which comes from an environment variable or `--set`. Commas separate the elements
     /// of a list.
-    func value(of text: String) throws(ValueComplaint) -> SettingValue {
+    func value(of text: String) throws(InvalidValue) -> SettingValue {
         guard type.shape != .list else {
             let parts = text.isEmpty ? [] : text.split(separator: ",", omittingEmptySubsequences: false)
             let elements = parts.map(String.init)
             for (position, element) in elements.enumerated() {
-                if let complaint = type.complaint(element) {
-                    throw ValueComplaint(text: element, complaint: complaint, element: position)
+                if let problem = type.problem(element) {
+                    throw InvalidValue(text: element, problem: problem, element: position)
                 }
             }
             return .list(elements)
@@ -45,28 +45,28 @@ public struct SettingKey: Sendable {
     }
 
     /// Returns the value in `text`. The type of the key must not be a list.
-    func scalar(_ text: String) throws(ValueComplaint) -> SettingValue {
-        if let complaint = type.complaint(text) { throw ValueComplaint(text: text, complaint: complaint) }
+    func scalar(_ text: String) throws(InvalidValue) -> SettingValue {
+        if let problem = type.problem(text) { throw InvalidValue(text: text, problem: problem) }
         switch type.shape {
         case .integer: if let number = SettingType.integer(text) { return .integer(number) }
         case .boolean: if let flag = SettingType.boolean(text) { return .boolean(flag) }
         case .text: return .text(text)
         case .list: break
         }
-        throw ValueComplaint(text: text, complaint: "is not a single value")
+        throw InvalidValue(text: text, problem: "is not a single value")
     }
 }
 
 /// An error for a value that a key does not accept, such as `“50” is not a duration`.
-struct ValueComplaint: Error {
+struct InvalidValue: Error {
     var text: String
-    var complaint: String
+    var problem: String
     /// The position of the element in a list, counted from 0.
     var element: Int?
 
     /// Returns the error in one line, with the accepted values.
     func message(for key: SettingKey) -> String {
         let shown = text.count > 80 ? text.prefix(80) + "…" : text[...]
-        return "“\(shown)” \(complaint); accepted: \(key.type.accepted)"
+        return "“\(shown)” \(problem); accepted: \(key.type.accepted)"
     }
 }

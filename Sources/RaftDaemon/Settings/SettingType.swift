@@ -11,18 +11,18 @@ public struct SettingType: Sendable {
     package let accepted: String
     let shape: Shape
     /// Returns the mistake in a text, or in one element of a list; nil if there is none.
-    let complaint: @Sendable (String) -> String?
+    let problem: @Sendable (String) -> String?
     /// Returns the path at the end of a text, or of one element of a list; nil if there is none.
     let path: @Sendable (String) -> Substring?
 
     private init(
         _ shape: Shape, accepted: String, path: @escaping @Sendable (String) -> Substring? = { _ in nil },
-        complaint: @escaping @Sendable (String) -> String?
+        problem: @escaping @Sendable (String) -> String?
     ) {
         self.shape = shape
         self.accepted = accepted
         self.path = path
-        self.complaint = { complaint($0) ?? path($0).flatMap(Self.complaint(aboutPath:)) }
+        self.problem = { problem($0) ?? path($0).flatMap(Self.problem(aboutPath:)) }
     }
 
     /// A text that is not empty.
@@ -112,7 +112,7 @@ public struct SettingType: Sendable {
     public static func list(
         _ accepted: String, element: @escaping @Sendable (String) -> String?
     ) -> SettingType {
-        SettingType(.list, accepted: accepted, complaint: element)
+        SettingType(.list, accepted: accepted, problem: element)
     }
 
     /// A list whose elements may end in a path.
@@ -120,7 +120,7 @@ public struct SettingType: Sendable {
         _ accepted: String, path: @escaping @Sendable (String) -> Substring?,
         element: @escaping @Sendable (String) -> String?
     ) -> SettingType {
-        SettingType(.list, accepted: accepted, path: path, complaint: element)
+        SettingType(.list, accepted: accepted, path: path, problem: element)
     }
 
     /// Returns the path in an address such as `unix:1.sock`; nil for other addresses.
@@ -131,7 +131,7 @@ public struct SettingType: Sendable {
 
     /// Returns the mistake in a path that was written for a shell. Without this check, the node would create a
     /// directory with the name `~` or `$HOME`.
-    private static func complaint(aboutPath path: Substring) -> String? {
+    private static func problem(aboutPath path: Substring) -> String? {
         if path.hasPrefix("~") { return "has a ~, which only a shell expands: write the absolute path" }
         let hasVariable = zip(path, path.dropFirst()).contains { $0 == "$" && ($1.isLetter || "_{(".contains($1)) }
         return hasVariable ? "has a variable, which only a shell expands: write the absolute path" : nil

@@ -30,7 +30,7 @@ final class SocketFile: Sendable {
 
     /// Binds a socket to the file `path`, with the permissions `mode`. Replaces a file that a dead process has left.
     static func bind(_ path: String, mode: mode_t) throws(TransportError) -> (descriptor: CInt, file: SocketFile) {
-        let lock = try takeLock(path)
+        let lock = try acquireLock(path)
         do throws(TransportError) {
             let (descriptor, identity) = try bindLocked(path, mode: mode)
             return (descriptor, SocketFile(path: path, mode: mode, claim: Claim(lock: lock, identity: identity)))
@@ -46,7 +46,7 @@ final class SocketFile: Sendable {
         try claim.withLock { (claim) throws(TransportError) in
             guard let held = claim, FileIdentity(path) == nil else { return nil }
             if FileIdentity(descriptor: held.lock) != FileIdentity(path + ".lock") {
-                let lock = try Self.takeLock(path)
+                let lock = try Self.acquireLock(path)
                 Glibc.close(held.lock)
                 claim?.lock = lock
             }
@@ -129,7 +129,7 @@ final class SocketFile: Sendable {
         TransportError("address unix:\(path) is in use by another process")
     }
 
-    private static func takeLock(_ path: String) throws(TransportError) -> CInt {
+    private static func acquireLock(_ path: String) throws(TransportError) -> CInt {
         let lockPath = path + ".lock"
         // Again if the former holder removed the file after it was opened and before it was locked.
         for _ in 0..<16 {

@@ -69,7 +69,7 @@ package enum SocketListener {
     ) async throws -> ListeningSocket {
         let isTCPAllowed =
             options.allowInsecureTCP || options.certificates != nil || options.allowsLoopback && address.isLoopback
-        if let objection = InternetAddress.objection(to: address, isTCPAllowed: isTCPAllowed) { throw objection }
+        if let refusal = InternetAddress.refusal(of: address, isTCPAllowed: isTCPAllowed) { throw refusal }
         let tls = options.certificates(for: address).map {
             TLSListener(
                 $0, maximumHandshakes: min(256, max(1, options.maximumConnections / 4)),

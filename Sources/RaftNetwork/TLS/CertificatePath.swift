@@ -9,7 +9,7 @@ struct Expiry: Hashable, Sendable {
 #if TLS
 /// A certificate and the authorities above it, up to the trusted one. It counts only while all of them do.
 ///
-/// Each objection is the end of a sentence about a process or a file, such as “has the certificate of …, which
+/// Each refusal is the end of a sentence about a process or a file, such as “has the certificate of …, which
 /// expired on …: replace it there”.
 struct CertificatePath: Sendable {
     let leaf: CertificateFields
@@ -30,19 +30,19 @@ struct CertificatePath: Sendable {
 
     private var top: CertificateFields { issuers.last ?? leaf }
 
-    /// An objection if the authority is not known at which the verified path ends, and so not its validity period.
+    /// A refusal if the authority is not known at which the verified path ends, and so not its validity period.
     /// BoringSSL also finds an authority whose name is spelled or encoded in another way.
     var gap: String? {
         guard !authorities.certificates.contains(top) else { return nil }
-        return objection(
-            to: top, "encodes the name of its issuer differently from \(authorities.file): issue it again")
+        return refusal(
+            of: top, "encodes the name of its issuer differently from \(authorities.file): issue it again")
     }
 
-    /// An objection if an intermediate authority cannot be used by clients, or nil. A trial without the private key
+    /// A refusal if an intermediate authority cannot be used by clients, or nil. A trial without the private key
     /// ends before that is verified.
     var defectForClients: String? {
         for issuer in issuers where !authorities.certificates.contains(issuer) {
-            if let defect = issuer.defect(forServer: false, isLeaf: false) { return objection(to: issuer, defect) }
+            if let defect = issuer.defect(forServer: false, isLeaf: false) { return refusal(of: issuer, defect) }
         }
         return nil
     }
@@ -68,26 +68,26 @@ struct CertificatePath: Sendable {
     func invalidity(of certificate: CertificateFields, at now: Int64) -> String? {
         if now > certificate.notAfter {
             let advice = certificate == leaf ? ": replace it there" : ": renew that authority"
-            return objection(
-                to: certificate, "expired on \(CertificateFields.date(certificate.notAfter))\(advice)")
+            return refusal(
+                of: certificate, "expired on \(CertificateFields.date(certificate.notAfter))\(advice)")
         }
         guard now < certificate.notBefore else { return nil }
-        return objection(
-            to: certificate,
+        return refusal(
+            of: certificate,
             "is not valid before \(CertificateFields.date(certificate.notBefore)): wait, or check the clocks")
     }
 
-    /// Returns an objection if a key of the path is among `revoked`, or nil.
+    /// Returns a refusal if a key of the path is among `revoked`, or nil.
     func revocation(by revoked: Set<KeyFingerprint>) -> String? {
         guard !revoked.isEmpty, let stolen = ([leaf] + issuers).first(where: { revoked.contains($0.fingerprint) })
         else { return nil }
-        return objection(
-            to: stolen, "has the revoked key \(stolen.fingerprint): replace the key and the certificate")
+        return refusal(
+            of: stolen, "has the revoked key \(stolen.fingerprint): replace the key and the certificate")
     }
 
-    /// Returns an objection to one certificate of the path.
+    /// Returns the reason to refuse one certificate of the path.
     /// - Parameter defect: The end of a sentence after “which”.
-    func objection(to certificate: CertificateFields, _ defect: String) -> String {
+    func refusal(of certificate: CertificateFields, _ defect: String) -> String {
         certificate == leaf
             ? "has \(leaf), which \(defect)" : "has \(leaf) from \(name(certificate)), which \(defect)"
     }

@@ -28,7 +28,7 @@ package final class Certificates: Sendable {
         /// For each certificate, the number of days before its expiry of which the last warning told.
         var warnedDays: [Expiry: Int64] = [:]
         /// The last reason why changed files were not loaded.
-        var objection: TransportError?
+        var refusal: TransportError?
         /// The open connections, by their gate.
         var channels: [ObjectIdentifier: any Channel] = [:]
         #if TLS
@@ -93,7 +93,7 @@ package final class Certificates: Sendable {
             return (state.loaded, state.revoked)
         }
         try Self.check(loaded, of: owner, in: files)
-        if let objection = loaded.defect ?? loaded.revocation(by: revoked) { throw TransportError(objection) }
+        if let refusal = loaded.defect ?? loaded.revocation(by: revoked) { throw TransportError(refusal) }
     }
 
     /// Throws one line with the cause if `owner` could not connect with these files now.
@@ -105,8 +105,8 @@ package final class Certificates: Sendable {
         let revoked = try KeyFingerprint.set(files.revokedKeys)
         let loaded = try LoadedCertificates(files, try FileContents(files, withKey: withKey), at: now)
         try check(loaded, of: owner, in: files)
-        if let objection = loaded.defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
-            throw TransportError(objection)
+        if let refusal = loaded.defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
+            throw TransportError(refusal)
         }
     }
 
@@ -133,15 +133,15 @@ package final class Certificates: Sendable {
         let contents = try FileContents(files)
         let (present, owner, revoked) = state.withLock { ($0.loaded, $0.owner, $0.revoked) }
         guard contents != present.contents else {
-            if let objection = present.revocation(by: revoked) { throw TransportError(objection) }
+            if let refusal = present.revocation(by: revoked) { throw TransportError(refusal) }
             return false
         }
         let loaded = try LoadedCertificates(files, contents, at: now)
         if let owner { try Self.check(loaded, of: owner, in: files) }
         // A client that uses the certificate of a member may never have trusted its authority.
         let defect = owner != nil || present.defect == nil ? loaded.defect : nil
-        if let objection = defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
-            throw TransportError(objection)
+        if let refusal = defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
+            throw TransportError(refusal)
         }
         state.withLock { state in
             state.loaded = loaded
@@ -178,16 +178,16 @@ package final class Certificates: Sendable {
 
     /// Loads changed files, and warns once of each problem.
     package func look() {
-        var objection: TransportError?
-        do throws(TransportError) { try reload() } catch { objection = error }
+        var refusal: TransportError?
+        do throws(TransportError) { try reload() } catch { refusal = error }
         let isNew = state.withLock { state in
-            defer { state.objection = objection }
-            return state.objection != objection
+            defer { state.refusal = refusal }
+            return state.refusal != refusal
         }
-        if isNew, let objection {
+        if isNew, let refusal {
             tracer.error(
-                .certificatesRefused, "the old certificates stay in use: \(objection)",
-                fields: [.reason("\(objection)")])
+                .certificatesRefused, "the old certificates stay in use: \(refusal)",
+                fields: [.reason("\(refusal)")])
         }
         warnOfExpiry()
     }

@@ -29,7 +29,7 @@ package struct KeyFingerprint: Hashable, Sendable, CustomStringConvertible {
     #endif
 
     /// The end of a sentence about a text that is not a fingerprint.
-    package static let complaint =
+    package static let problem =
         "is not the fingerprint of a key: use the 64 digits from “openssl x509 -in FILE -noout -pubkey | openssl pkey "
         + "-pubin -outform DER | sha256sum”"
 
@@ -37,7 +37,7 @@ package struct KeyFingerprint: Hashable, Sendable, CustomStringConvertible {
     static func set(_ texts: [String]) throws(TransportError) -> Set<KeyFingerprint> {
         var keys: Set<KeyFingerprint> = []
         for text in texts {
-            guard let key = KeyFingerprint(text) else { throw TransportError("revoked key “\(text)” \(complaint)") }
+            guard let key = KeyFingerprint(text) else { throw TransportError("revoked key “\(text)” \(problem)") }
             keys.insert(key)
         }
         return keys

@@ -43,7 +43,7 @@ struct LoadedCertificates: Sendable {
         let ofServer = Verification(authorities, ofServer: true, isTrial: true)
         let ofClient = Verification(authorities, ofServer: false, isTrial: true)
         let unfit = leaf.defect(forServer: false, isLeaf: true)
-            .map { "\(files.certificate) \(ofServer.path(of: leaf).objection(to: leaf, $0))" }
+            .map { "\(files.certificate) \(ofServer.path(of: leaf).refusal(of: leaf, $0))" }
         let client: NIOSSLContext
         let server: ServerContexts
         do throws(TransportError) {
@@ -58,10 +58,10 @@ struct LoadedCertificates: Sendable {
         // A client need not trust its own authority.
         if identity.member == nil || unfit != nil {
             defect = unfit
-        } else if let objection = ofServer.lastingObjection(to: leaf, at: now)
-            ?? ofClient.lastingObjection(to: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
+        } else if let refusal = ofServer.lastingRefusal(of: leaf, at: now)
+            ?? ofClient.lastingRefusal(of: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
         {
-            defect = "\(files.certificate) \(objection)"
+            defect = "\(files.certificate) \(refusal)"
         } else if let failure, contents.key != nil || !ofServer.hasVerified {
             defect = "certificate \(files.certificate) \(TLSFailure(failure).inTrial)"
         } else {

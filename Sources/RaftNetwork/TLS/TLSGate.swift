@@ -60,7 +60,7 @@ final class TLSGate: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is KeysRevoked {
-            if let objection = path?.revocation(by: certificates.revoked) { fail(context, objection) }
+            if let refusal = path?.revocation(by: certificates.revoked) { fail(context, refusal) }
             return
         }
         if event is HandshakeQueue.Eviction {
@@ -89,18 +89,18 @@ final class TLSGate: ChannelInboundHandler {
             path = earlier
         }
         if let gap = path.gap { return fail(context, gap) }
-        if let objection = path.invalidity(at: certificates.secondsSince1970)
+        if let refusal = path.invalidity(at: certificates.secondsSince1970)
             ?? path.revocation(by: certificates.revoked)
         {
-            return fail(context, objection)
+            return fail(context, refusal)
         }
         guard let identity = certificate.identity else {
             return fail(
                 context,
                 "has \(certificate): issue it with one alternative name such as URI:raft://CLUSTER/members/1")
         }
-        if let objection = objection(to: identity) {
-            return fail(context, "has the certificate of \(identity): \(objection)")
+        if let refusal = refusal(of: identity) {
+            return fail(context, "has the certificate of \(identity): \(refusal)")
         }
         phase = .open
         self.path = path
@@ -113,7 +113,7 @@ final class TLSGate: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(CertificateEvent.verified(identity))
     }
 
-    private func objection(to identity: CertifiedIdentity) -> String? {
+    private func refusal(of identity: CertifiedIdentity) -> String? {
         let cluster = certificates.identity.cluster
         if identity.cluster != cluster { return "use a certificate of this cluster, “\(cluster)”" }
         if let listener { return listener.admit(identity) }
@@ -140,7 +140,7 @@ final class TLSGate: ChannelInboundHandler {
         guard failure.isRefusal, let certificate = tls.peerCertificate else {
             return fail(context, failure.reason(at: certificates))
         }
-        fail(context, verification.objection(to: CertificateFields(certificate), at: certificates.secondsSince1970))
+        fail(context, verification.refusal(of: CertificateFields(certificate), at: certificates.secondsSince1970))
     }
 
     func channelInactive(context: ChannelHandlerContext) {
@@ -165,7 +165,7 @@ final class TLSGate: ChannelInboundHandler {
 
     private func check(_ context: ChannelHandlerContext) {
         let now = certificates.secondsSince1970
-        if let objection = path?.invalidity(at: now) { return fail(context, objection) }
+        if let refusal = path?.invalidity(at: now) { return fail(context, refusal) }
         end = end ?? certificates.end(ofConnectionsAfter: replacements)
         guard let end else {
             guard now > expiry.time else { return schedule(context, in: pause) { [self] in check(context) } }

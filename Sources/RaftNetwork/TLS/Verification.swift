@@ -54,16 +54,16 @@ final class Verification {
     var hasVerified: Bool { !accepted.isEmpty }
 
     /// Returns why the certificate `leaf` was refused, as the end of a sentence about the other end.
-    func objection(to leaf: CertificateFields, at now: Int64) -> String {
+    func refusal(of leaf: CertificateFields, at now: Int64) -> String {
         let path = path(of: leaf)
         guard let refusal = refusals.first else {
-            return path.objection(to: leaf, "has an extension that is not valid: issue it again")
+            return path.refusal(of: leaf, "has an extension that is not valid: issue it again")
         }
         return path.invalidity(of: refusal.certificate, at: now) ?? cause(of: refusal, in: path)
     }
 
     /// Returns why a trial has refused the certificate `leaf`, apart from validity periods, or nil.
-    func lastingObjection(to leaf: CertificateFields, at now: Int64) -> String? {
+    func lastingRefusal(of leaf: CertificateFields, at now: Int64) -> String? {
         // The validity period is the last thing that BoringSSL checks before it accepts a certificate.
         let lasting = refusals.indices.first { position in
             let certificate = refusals[position].certificate
@@ -76,14 +76,14 @@ final class Verification {
     /// Finds the cause of a refusal, which the callback does not tell.
     private func cause(of refusal: Refusal, in path: CertificatePath) -> String {
         let refused = refusal.certificate
-        func which(_ defect: String) -> String { path.objection(to: refused, defect) }
+        func which(_ defect: String) -> String { path.refusal(of: refused, defect) }
         if let defect = refused.defect(forServer: isOfServer, isLeaf: refused == path.leaf) { return which(defect) }
         if refusal.accepted.contains(refused) {
             return which("breaks the name constraints or the policies of its authority: use another authority")
         }
         // A root that the other end has sent along is not what is wrong.
         func leafWhich(_ defect: String) -> String {
-            path.objection(to: refused.isSelfSigned ? path.leaf : refused, defect)
+            path.refusal(of: refused.isSelfSigned ? path.leaf : refused, defect)
         }
         let unknown = "no authority in \(authorities.file) has issued"
         let name = CertificateFields.quoted(refused.issuer)
@@ -101,7 +101,7 @@ final class Verification {
             if !issuer.hasUsableKey || !issuer.isAuthority,
                 let defect = issuer.defect(forServer: isOfServer, isLeaf: false)
             {
-                return path.objection(to: issuer, defect)
+                return path.refusal(of: issuer, defect)
             }
             if refused != path.leaf, refused.limitsPathLength, refusal.accepted.isEmpty {
                 return which("allows too few intermediate authorities: issue it with a greater pathlen")

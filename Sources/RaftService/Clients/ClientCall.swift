@@ -14,7 +14,7 @@ final class ClientCall: @unchecked Sendable {
     /// The number that the client gave to the request.
     let id: UInt64
     /// The share of `ClientLimits.maximumInFlight` that the request uses.
-    let places: Int
+    let slots: Int
     /// The share of `ClientLimits.maximumRequestBytes` that the request uses.
     let bytes: Int
     /// The role that the owner of the client's certificate needs.
@@ -44,14 +44,14 @@ final class ClientCall: @unchecked Sendable {
             call.policy = handler?.policy ?? CallPolicy(role: .read)
             role = call.policy.role
             // A report costs the node about a hundred times more than a request for it costs the client.
-            places = max(1 + bytes >> 12, call.policy.cost == .low ? 0 : hub.limits.maximumInFlight / 16)
+            slots = max(1 + bytes >> 12, call.policy.cost == .low ? 0 : hub.limits.maximumInFlight / 16)
             name = handler?.name ?? "unsupported"
             number = handler?.number ?? ClientTally.number(of: request.kind)
             relayable = connection.allowsRelay ? ClientRequest(.call(call), trace: request.trace) : nil
         } else {
             role = request.kind.role
             // It may wait for ever, and must not keep other requests out. Each stream has at most one.
-            places = if case .nextStreamPart = request.kind { 0 } else { 1 + bytes >> 12 }
+            slots = if case .nextStreamPart = request.kind { 0 } else { 1 + bytes >> 12 }
             name = request.name
             number = ClientTally.number(of: request.kind)
             relayable = connection.allowsRelay ? request : nil

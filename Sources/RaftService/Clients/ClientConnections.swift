@@ -25,7 +25,7 @@ final class ClientConnections {
     let calls: OperatorCalls
     let traceLevels: TemporaryTraceLevels
     /// Returns why the owner of a certificate may not be a client, or nil.
-    let objection: @Sendable (CertifiedIdentity) -> String?
+    let refusal: @Sendable (CertifiedIdentity) -> String?
 
     // Each request uses these variables. As in `ServerConnection`, exclusivity needs no check at run time.
 
@@ -39,7 +39,7 @@ final class ClientConnections {
     /// The connections to the leader. Nil if the transport cannot relay requests.
     var relay: RequestRelay?
     /// The share of `ClientLimits.maximumStreamsOfNode` that is in use.
-    var streamPlaces = 0
+    var streamSlots = 0
     var openings = SessionOpenings()
     /// The connections whose clients sent a hello and were accepted.
     private var clients: Set<ObjectIdentifier> = []
@@ -55,7 +55,7 @@ final class ClientConnections {
     init(
         service: any ClientService, listener: Listener, limits: ClientLimits, eventLoop: any EventLoop,
         tracer: RaftTracer, tally: ClientTally = ClientTally(), executor: (any TaskExecutor)? = nil,
-        objection: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
+        refusal: @escaping @Sendable (CertifiedIdentity) -> String? = { _ in nil }
     ) {
         self.service = service
         self.listener = listener
@@ -63,7 +63,7 @@ final class ClientConnections {
         self.eventLoop = eventLoop
         self.tracer = tracer
         self.tally = tally
-        self.objection = objection
+        self.refusal = refusal
         traceLevels = TemporaryTraceLevels(of: tracer, on: eventLoop, timeout: limits.traceLevelTimeout)
         var calls = OperatorCalls(tally: tally, executor: executor)
         calls.serve(SetTraceLevel.self) { [traceLevels] in try traceLevels.set($0) }

@@ -5,7 +5,7 @@ import RaftTracing
 
 /// The limits and permissions of the client listener. Each property says what happens when its limit is reached.
 package struct ClientLimits: Hashable, Sendable {
-    /// The maximum number of connected clients. Further clients get an error and are closed. A few more places are
+    /// The maximum number of connected clients. Further clients get an error and are closed. A few more slots are
     /// reserved for operators.
     package var maximumConnections = 4096
     /// The maximum number of connections, including those without a hello and those that are being refused. Further

@@ -13,7 +13,7 @@ final class ConnectionStreams {
     private struct Entry {
         let stream: any EncodedStream
         /// The share of the limits for streams that this one uses.
-        let places: Int
+        let slots: Int
         /// The cursor that the client has; nil before the first part.
         var cursor: [UInt8]?
         /// The request that waits for the next part.
@@ -35,7 +35,7 @@ final class ConnectionStreams {
     /// The streams of a connection that has ended, until they are closed.
     private var ended: [Entry] = []
     private var lastNumber: UInt64 = 0
-    private var places = 0
+    private var slots = 0
     /// The streams that have a request and may have a part, for which there was no room.
     private var blocked: Deque<UInt64> = []
     /// The bytes of `unsent` that the connection has not passed to its socket yet.
@@ -58,17 +58,17 @@ final class ConnectionStreams {
     func open(_ query: [UInt8], _ guarantee: ReadGuarantee, for call: ClientCall) {
         let needed = 1 + query.count >> 10
         do throws(RaftError) {
-            guard places + needed <= hub.limits.maximumStreams else {
+            guard slots + needed <= hub.limits.maximumStreams else {
                 throw RaftError(.overloaded, "this connection has too many open streams: close some")
             }
-            guard hub.streamPlaces + needed <= hub.limits.maximumStreamsOfNode else {
+            guard hub.streamSlots + needed <= hub.limits.maximumStreamsOfNode else {
                 throw RaftError(.overloaded, "this node has too many open streams: close some, or ask another node")
             }
             let stream = try hub.service.openStream(query, guarantee) { [unsent] in unsent.hasFairRoom }
             lastNumber += 1
-            entries[lastNumber] = Entry(stream: stream, places: needed, call: call)
-            places += needed
-            hub.streamPlaces += needed
+            entries[lastNumber] = Entry(stream: stream, slots: needed, call: call)
+            slots += needed
+            hub.streamSlots += needed
             ask(lastNumber)
         } catch {
             call.answer(.error(error))
@@ -115,8 +115,8 @@ final class ConnectionStreams {
     }
 
     private func close(_ entry: Entry, with error: RaftError) {
-        places -= entry.places
-        hub.streamPlaces -= entry.places
+        slots -= entry.slots
+        hub.streamSlots -= entry.slots
         entry.stream.close()
         entry.call?.answer(.error(error))
     }

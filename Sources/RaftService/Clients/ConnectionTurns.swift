@@ -34,7 +34,7 @@ final class ConnectionTurns {
         return !budget.isUsedUp
     }
 
-    /// Has `takeTurn` of a connection called, after the driver and the other waiting connections have had theirs.
+    /// Has `runTurn` of a connection called, after the driver and the other waiting connections have had theirs.
     func wait(_ connection: ServerConnection) {
         waiting.append(connection)
         if !isScheduled { pause() }
@@ -52,7 +52,7 @@ final class ConnectionTurns {
 
     private func resume() {
         budget.renew(at: now)
-        repeat { waiting.popFirst()?.takeTurn() } while !waiting.isEmpty && hasTime()
+        repeat { waiting.popFirst()?.runTurn() } while !waiting.isEmpty && hasTime()
         isScheduled = false
         if !waiting.isEmpty { pause() }
     }

@@ -10,7 +10,7 @@ extension ServerConnection {
         let call = ClientCall(request, id: id, bytes: bytes, on: self)
         hub.countRequest(call.bytes, isRead: call.isRead)
         let hasRoom = hub.hasRoomForRequests(isRead: call.isRead, isBusy: inFlight >= 64)
-        inFlight += call.places
+        inFlight += call.slots
         if hub.isDraining { return call.answer(RaftError(.stopped, "this node is shutting down: ask another node")) }
         // Without TLS, a client that can connect may do everything.
         if let owner, owner.role < call.role {

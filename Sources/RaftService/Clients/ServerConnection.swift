@@ -43,7 +43,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     @exclusivity(unchecked) private var isDirty = false
     /// The number of bytes in `outbound` that are answers.
     @exclusivity(unchecked) private var takenIn = 0
-    /// The number of places that unanswered requests use.
+    /// The number of slots that unanswered requests use.
     @exclusivity(unchecked) var inFlight = 0
     /// Whether a command waits in `SlowCommands`. Later requests must not overtake it.
     @exclusivity(unchecked) private var hasWaitingCommand = false
@@ -170,7 +170,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     }
 
     /// Goes on with the work for which there was no time.
-    func takeTurn() {
+    func runTurn() {
         isWaitingForTurn = false
         if case .ended = phase { return closeStreams(atMost: ConnectionTurns.stepsInTurn) }
         guard isOpen else { return }
@@ -195,8 +195,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
                 let held = decoder.heldBytes
                 guard let message = try decoder.nextFromClient() else { break }
                 handled += 1
-                if let owner, let objection = hub.objection(owner) {
-                    throw Goodbye(.refused, "the certificate of \(owner) is not accepted: \(objection)")
+                if let owner, let refusal = hub.refusal(owner) {
+                    throw Goodbye(.refused, "the certificate of \(owner) is not accepted: \(refusal)")
                 }
                 switch message {
                 case .request(let id, let request):
@@ -249,7 +249,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
 
     /// Sends the answer to a call.
     func respond(_ response: ClientResponse, to call: ClientCall) {
-        inFlight -= call.places
+        inFlight -= call.slots
         hub.countRequest(-call.bytes, isRead: call.isRead)
         if let time = call.slowTime { hub.slowCommands.end(time) }
         if !cancellations.isEmpty { cancellations[call.id] = nil }

@@ -59,7 +59,7 @@ package final class HealthMonitor: Sendable {
     }
 
     /// The longest wait for the reports. A later one counts for the next survey.
-    private static let patience = Duration.milliseconds(500)
+    private static let timeout = Duration.milliseconds(500)
     /// The time between two surveys of a node that is not ready, so that it soon notices when it is.
     private static let shortPause = Duration.milliseconds(250)
     /// The times for which the driver may hang before the node is not ready, and before it is not live.
@@ -185,7 +185,7 @@ package final class HealthMonitor: Sendable {
             if let vitals = inbox.vitals { process(vitals, &work, at: now) }
             if work.askers.count < Membership.maximumMembers { work.askers.formUnion(inbox.askers) }
             // A member that has let an earlier survey wait in vain does not delay this one.
-            let deadline = work.unanswered.values.max().map { $0 + Self.patience } ?? now
+            let deadline = work.unanswered.values.max().map { $0 + Self.timeout } ?? now
             // A look that is under way began too early to be a step of the survey.
             guard !work.isLooking else { return }
             if work.phase == .waiting, now >= deadline { work.phase = .secondLook }

@@ -129,7 +129,7 @@ final class ConfusedNode {
     ) {
         guard let receiver = node.process?.receiver, let own = node.process?.identity,
             own.cluster == nil || cluster == nil || own.cluster == cluster,
-            receiver.objection(to: member, processRun: run) == nil
+            receiver.refusal(of: member, processRun: run) == nil
         else { return }
         receiver.connected(member, clientAddresses: [])
         if let envelope, envelope.isFormation || cluster != nil && own.cluster == cluster {

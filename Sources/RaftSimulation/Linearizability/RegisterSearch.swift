@@ -121,7 +121,7 @@ struct RegisterSearch {
             }
             steps += 1
             if steps > stepBudget { return .undecided(steps: steps - 1) }
-            guard take(choice, firstReturn: frame.firstReturn) else { continue }
+            guard choose(choice, firstReturn: frame.firstReturn) else { continue }
             placeReads()
             if list.first == list.end { return .linearizable }
             enter()
@@ -182,7 +182,7 @@ struct RegisterSearch {
     }
 
     /// Makes a choice. Returns `false` if it leads nowhere.
-    private mutating func take(_ choice: Choice, firstReturn: Int32) -> Bool {
+    private mutating func choose(_ choice: Choice, firstReturn: Int32) -> Bool {
         switch choice {
         case .next(let operation):
             place(operation)

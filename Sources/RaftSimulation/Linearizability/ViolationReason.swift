@@ -10,11 +10,11 @@ struct ViolationReason {
         switch last.action {
         case .read(let value):
             return "read by process \(last.process) returned \(HistoryText.quoted(value)) at \(last.span), but "
-                + (objection(to: value, seenBy: last) ?? conflict)
+                + (refusal(of: value, seenBy: last) ?? conflict)
         case .compareAndSet(let expected, _, true):
             return
                 "compare-and-set by process \(last.process) found \(HistoryText.quoted(expected)) at \(last.span), but "
-                + (objection(to: expected, seenBy: last) ?? conflict)
+                + (refusal(of: expected, seenBy: last) ?? conflict)
         case .compareAndSet(let expected, _, false):
             return "compare-and-set by process \(last.process) found a value other than "
                 + "\(HistoryText.quoted(expected)) at \(last.span), but " + conflict
@@ -32,7 +32,7 @@ struct ViolationReason {
     }
 
     /// Returns the fact that contradicts an observed value, if single writes explain it.
-    private func objection(to value: String?, seenBy reader: HistoryOperation) -> String? {
+    private func refusal(of value: String?, seenBy reader: HistoryOperation) -> String? {
         let value = RegisterValue(value)
         let quoted = HistoryText.quoted(value.text)
         let writers = operations.filter { $0 != reader && $0.valueWritten == value }

@@ -3,15 +3,15 @@ import RaftMembership
 
 extension ClusterCore {
     /// Exchanges greetings, as two transports do before any message. Each node shows its incarnation. If one end
-    /// objects, the connection is closed and the other end is told why (rule M10).
+    /// refuses, the connection is closed and the other end is told why (rule M10).
     func greet(_ first: SimulatedNode, _ second: SimulatedNode) {
         guard let one = first.process, let two = second.process, network.isOpen(first.index, second.index),
             network.isOpen(second.index, first.index), let own = one.identity, let other = two.identity,
             own.cluster == nil || other.cluster == nil || own.cluster == other.cluster,
             let here = one.receiver, let there = two.receiver
         else { return }
-        let toOne = there.objection(to: own.member, processRun: here.processRun)
-        let toTwo = here.objection(to: other.member, processRun: there.processRun)
+        let toOne = there.refusal(of: own.member, processRun: here.processRun)
+        let toTwo = here.refusal(of: other.member, processRun: there.processRun)
         let isFine = toOne == nil && toTwo == nil
         greetings.set(one, two, isConnected: isFine)
         if let toOne { here.refusedAsAmnesiac(by: second.id, toOne) }

@@ -41,13 +41,13 @@ struct SessionOracle {
     /// session.
     mutating func fate(at index: LogIndex, in committed: [EntryBatch]) -> Fate? {
         while Int(next.rawValue) <= committed.count {
-            take(committed[Int(next.rawValue) - 1])
+            applyEntry(committed[Int(next.rawValue) - 1])
             next = next.next
         }
         return fates[index]
     }
 
-    private mutating func take(_ entry: EntryBatch) {
+    private mutating func applyEntry(_ entry: EntryBatch) {
         guard let extensions = entry.extensions(at: 0) else { return }
         if let call = extensions.forwarded { fates[entry.firstIndex] = decide(call, at: entry.firstIndex) }
         guard let leaderTime = extensions.leaderTime else { return }

@@ -16,10 +16,10 @@ struct WholeWrites {
             last = image.last.index
             base = image.base.index
             snapshot = image.snapshot?.last.index ?? .zero
-            if let hardState = image.hardState { take(hardState) }
+            if let hardState = image.hardState { recordHardState(hardState) }
         }
 
-        mutating func take(_ hardState: HardState) {
+        mutating func recordHardState(_ hardState: HardState) {
             term = hardState.term
             votedFor = hardState.votedFor
             commitHint = hardState.commitHint
@@ -59,7 +59,7 @@ struct WholeWrites {
             state.base = max(state.base, base.index)
             state.last = max(state.last, base.index)
         }
-        if let hardState = batch.hardState { state.take(hardState) }
+        if let hardState = batch.hardState { state.recordHardState(hardState) }
         states.append(state)
     }
 

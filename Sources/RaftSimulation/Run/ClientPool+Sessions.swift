@@ -55,7 +55,7 @@ extension ClientPool {
         _ operation: Work.Operation, payload: [UInt8], for client: Int, on process: SimulatedProcess,
         _ raft: SimulatedCluster<Work.Machine>.Node
     ) -> Bool {
-        guard let serial = clients[client].session?.serials.take() else { return false }
+        guard let serial = clients[client].session?.serials.reserveSerial() else { return false }
         let pending = Pending(operation: operation, payload: payload, serial: serial, invoked: cluster.now)
         clients[client].session?.pending = pending
         let number = calls.count

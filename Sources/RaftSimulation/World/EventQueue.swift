@@ -3,22 +3,22 @@ import RaftCore
 
 /// A queue of events, sorted by time and then by insertion.
 ///
-/// It is a heap with four children per node. Its keys are plain numbers, and the events stay in place until they are
+/// It is a heap with four children per node. Its keys are plain numbers, and the events stay in slot until they are
 /// removed. Events for the current time need no heap: they follow all earlier events of that time, in insertion
 /// order.
 struct EventQueue<Event> {
     private struct Key {
         var at: UInt64
         var order: UInt64
-        /// The place where the event is stored.
-        var place: Int
+        /// The slot where the event is stored.
+        var slot: Int
 
         func isBefore(_ other: Key) -> Bool { at != other.at ? at < other.at : order < other.order }
     }
 
     private var heap: [Key] = []
     private var events: [Event?] = []
-    private var freePlaces: [Int] = []
+    private var freeSlots: [Int] = []
     private var inserted: UInt64 = 0
     /// The time of the last removed event.
     private var now: UInt64 = 0
@@ -43,15 +43,15 @@ struct EventQueue<Event> {
             return
         }
         inserted += 1
-        let place: Int
-        if let free = freePlaces.popLast() {
-            place = free
-            events[place] = event
+        let slot: Int
+        if let free = freeSlots.popLast() {
+            slot = free
+            events[slot] = event
         } else {
-            place = events.count
+            slot = events.count
             events.append(event)
         }
-        let key = Key(at: instant.rawValue, order: inserted, place: place)
+        let key = Key(at: instant.rawValue, order: inserted, slot: slot)
         heap.append(key)
         heap.withUnsafeMutableBufferPointer { heap in
             var child = heap.count - 1
@@ -73,8 +73,8 @@ struct EventQueue<Event> {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         if !heap.isEmpty { sink(last) }
         now = first.at
-        freePlaces.append(first.place)
-        return events[first.place].take().map { (Instant(nanoseconds: first.at), $0) }
+        freeSlots.append(first.slot)
+        return events[first.slot].take().map { (Instant(nanoseconds: first.at), $0) }
     }
 
     /// Replaces the first key with `key` and restores the heap.

@@ -148,7 +148,7 @@ struct PageVerifier: ~Copyable {
         default:
             return report("\(table.name) has a value of an impossible kind")
         }
-        if table.kind == .free, let value { takeFreePages(value) }
+        if table.kind == .free, let value { markFreePages(value) }
     }
 
     /// Reads a whole run of overflow pages, to find pages that the device cannot read.
@@ -186,7 +186,7 @@ struct PageVerifier: ~Copyable {
     }
 
     /// Marks the pages in a record of the free table: a count, then page numbers in descending order.
-    private mutating func takeFreePages(_ record: [UInt8]) {
+    private mutating func markFreePages(_ record: [UInt8]) {
         record.withUnsafeBytes { raw in
             let count = raw.count >= 8 ? raw.number(0, UInt64.self) : 0
             guard raw.count >= 8, count <= UInt64(raw.count / 8 - 1) else {

@@ -28,7 +28,7 @@ struct OutboundQueue {
         }
 
         /// Nil when nothing waits.
-        mutating func takeFirst() -> Envelope? {
+        mutating func popFirst() -> Envelope? {
             guard let envelope = envelopes.popFirst() else { return nil }
             bytes -= FrameEncoder.estimatedSize(of: envelope)
             // The memory of a burst is not kept.
@@ -71,7 +71,7 @@ struct OutboundQueue {
     /// of a large envelope. Bulk data stays if the window is full.
     /// - Parameter now: Returns the time. Called only if there is bulk data.
     /// - Returns: The number of envelopes that have left the queue.
-    mutating func take(into buffer: inout ByteBuffer, limit: Int, now: () -> NIODeadline = { .now() }) -> Int {
+    mutating func drain(into buffer: inout ByteBuffer, limit: Int, now: () -> NIODeadline = { .now() }) -> Int {
         if let owedReceipt { FrameEncoder.append(.receipt, number: owedReceipt, to: &buffer) }
         owedReceipt = nil
         if !bulk.isEmpty { window?.shrinkIfUnused(at: now()) }
@@ -80,7 +80,7 @@ struct OutboundQueue {
         }
         var count = 0
         while buffer.readableBytes < limit {
-            if let envelope = urgent.takeFirst() {
+            if let envelope = urgent.popFirst() {
                 FrameEncoder.append(envelope, to: &buffer)
             } else if window?.allowsSending != false, let envelope = bulk.first {
                 if window?.isCheckpointDue == true, let number = window?.addCheckpoint(at: now()) {
@@ -91,7 +91,7 @@ struct OutboundQueue {
                 let isWhole = appendBulk(envelope, to: &buffer)
                 window?.countSent(bytes: buffer.writerIndex - start)
                 guard isWhole else { continue }
-                _ = bulk.takeFirst()
+                _ = bulk.popFirst()
             } else {
                 break
             }

@@ -223,7 +223,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         case (.open, .piece) where isShared, (.open, .lastPiece) where isShared:
             try pieces.append(body, limit: peers.maximumEnvelopeBytes)
             guard kind == .lastPiece else { return }
-            try pieces.takeAll().withUnsafeReadableBytes { try receivedEnvelope($0) }
+            try pieces.removeAll().withUnsafeReadableBytes { try receivedEnvelope($0) }
         case (.greeting, .envelope):
             throw isOutgoing ? FrameError.clientAddress : FrameError.unexpected(kind)
         default: throw FrameError.unexpected(kind)
@@ -255,7 +255,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
                         + "certificate of node \(id) there"
                 ))
         }
-        if let refusal = peers.objection(to: remote, from: self) {
+        if let refusal = peers.refusal(of: remote, from: self) {
             // A greeting that expects node 0 asks who is here. The refusal is the answer, and not worth a report.
             return refuse(refusal, isReported: remote.expected != 0)
         }
@@ -354,7 +354,7 @@ final class PeerConnection: ChannelInboundHandler, RemovableChannelHandler, Fram
         } else {
             writeBuffer.clear(minimumCapacity: wanted)
         }
-        let count = outbound.take(into: &writeBuffer, limit: limit) { context.eventLoop.now }
+        let count = outbound.drain(into: &writeBuffer, limit: limit) { context.eventLoop.now }
         peers.counters.countWrite(of: count, bytes: writeBuffer.readableBytes)
         context.writeAndFlush(NIOAny(writeBuffer), promise: promise)
     }

@@ -286,22 +286,22 @@ final class PeerConnections {
     }
 
     /// Returns why this node does not want to talk to the sender of `remote`, or nil.
-    func objection(to remote: Hello, from connection: PeerConnection) -> Refusal? {
+    func refusal(of remote: Hello, from connection: PeerConnection) -> Refusal? {
         guard let identity else { return Refusal(.late, "this node is stopping") }
         var expected: NodeID?
         if case .outgoing(let id, _) = connection.origin { expected = id }
-        if let refusal = Handshake.objection(to: remote, local: identity, expected: expected) { return refusal }
-        if let reason = receiver?.objection(to: remote.identity.member, processRun: remote.processRun) {
+        if let refusal = Handshake.refusal(of: remote, local: identity, expected: expected) { return refusal }
+        if let reason = receiver?.refusal(of: remote.identity.member, processRun: remote.processRun) {
             return Refusal(.amnesiac, reason, node: node)
         }
-        return expected == nil ? objectionToOtherRun(remote) : nil
+        return expected == nil ? refusalOfOtherRun(remote) : nil
     }
 
     /// Returns a refusal if another run of the sender answers at the sender's own address (rule N6).
     ///
     /// Then the sender is wrong about its identity, or has just taken the place of that run. This node connects there
     /// again to find out. Until then the sender has to try again.
-    private func objectionToOtherRun(_ remote: Hello) -> Refusal? {
+    private func refusalOfOtherRun(_ remote: Hello) -> Refusal? {
         let id = remote.identity.member.id
         let other = routes[id]?.last { connection in
             guard connection.isOutgoing, connection.isUsable, let known = connection.hello?.processRun else {

@@ -50,7 +50,7 @@ struct PieceCollector {
     }
 
     /// Returns the bytes of the envelope, and is empty afterwards.
-    mutating func takeAll() -> ByteBuffer {
+    mutating func removeAll() -> ByteBuffer {
         expected = min(bytes.readableBytes, 512 << 10)
         defer { bytes = ByteBuffer() }
         return bytes

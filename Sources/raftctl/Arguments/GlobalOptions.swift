@@ -141,14 +141,14 @@ struct GlobalOptions: ParsableArguments {
     ///   - machine: The name of the state machine that the cluster must run; nil for any.
     ///   - expectsSlowCalls: Whether a node may take the whole timeout. Otherwise a slow query is sent again.
     func client(
-        for addresses: [RaftAddress]? = nil, standardTimeout: Duration = .seconds(5), followsLeader: Bool = true,
+        for addresses: [RaftAddress]? = nil, defaultTimeout: Duration = .seconds(5), followsLeader: Bool = true,
         isOperator: Bool = true, machine: String? = nil, expectsSlowCalls: Bool = false
     ) throws(Failure) -> RaftClient {
         var endpoints: [RaftAddress] = if let addresses { addresses } else { try self.endpoints() }
         if noFollow { endpoints = Array(endpoints.prefix(1)) }
         var options = RaftClientOptions()
         options.tls = try tls()
-        options.timeout = givenTimeout?.duration ?? standardTimeout
+        options.timeout = givenTimeout?.duration ?? defaultTimeout
         if expectsSlowCalls { options.attemptTimeout = options.timeout }
         options.followsLeader = followsLeader && !noFollow
         options.connection.isOperator = isOperator

@@ -66,7 +66,7 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     private func write() async throws -> (BackupHeader, UInt64) {
-        let client = try global.client(standardTimeout: .seconds(60))
+        let client = try global.client(defaultTimeout: .seconds(60))
         let progress = ProgressLine()
         defer { progress.clear() }
         for attempt in 1... {

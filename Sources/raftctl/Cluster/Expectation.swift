@@ -10,7 +10,7 @@ enum Expectation {
     static func present(_ global: inout GlobalOptions) async throws -> LogID? {
         let endpoints = try global.endpoints()
         let asked = global.noFollow ? Array(endpoints.prefix(1)) : endpoints
-        let timeout = global.givenTimeout?.duration ?? MemberChange.standardTimeout
+        let timeout = global.givenTimeout?.duration ?? MemberChange.defaultTimeout
         let clock = ContinuousClock()
         let deadline = clock.now + timeout
         while true {

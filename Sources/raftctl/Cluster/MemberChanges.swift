@@ -5,7 +5,7 @@ import RaftMembership
 
 /// The shared part of the commands that change the membership.
 enum MemberChange {
-    static let standardTimeout = Duration.seconds(60)
+    static let defaultTimeout = Duration.seconds(60)
 
     /// Sends the change to the leader, and prints the new membership.
     /// - Parameter expected: The position of the membership that the change is based on. If another one is in effect,
@@ -15,7 +15,7 @@ enum MemberChange {
         _ changes: [MembershipChange], ifMembershipIs expected: LogID?, awaiting node: NodeID? = nil,
         _ global: GlobalOptions
     ) async throws {
-        let client = try global.client(standardTimeout: standardTimeout)
+        let client = try global.client(defaultTimeout: defaultTimeout)
         let membership = try await asking(isChange: true) { () async throws(RaftError) in
             // The end of this scope cancels the task, and waits until it has erased its line.
             async let _ = watch(node, global)
@@ -259,7 +259,7 @@ struct RaiseVersionCommand: AsyncParsableCommand {
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
     func run() async throws {
-        let client = try global.client(standardTimeout: MemberChange.standardTimeout)
+        let client = try global.client(defaultTimeout: MemberChange.defaultTimeout)
         let version = try await asking(isChange: true) { () async throws(RaftError) in
             try await client.change([.raiseVersion], ifMembershipIs: nil)
         }.membership.machineVersion

@@ -35,7 +35,7 @@ struct CompactCommand: AsyncParsableCommand {
 
 private func takeSnapshot(_ global: GlobalOptions, compacting: Bool) async throws {
     // A snapshot of a large state takes long. The node continues even if the client stops waiting.
-    let client = try global.client(standardTimeout: .seconds(60))
+    let client = try global.client(defaultTimeout: .seconds(60))
     let taken = try await asking(isChange: true) { () async throws(RaftError) in
         try await client.takeSnapshot(compacting: compacting)
     }

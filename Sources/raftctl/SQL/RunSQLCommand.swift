@@ -178,7 +178,7 @@ extension RunSQLCommand {
         let backup = "\(path).\(getpid()).backup"
         let partial = "\(path).\(getpid()).partial"
         defer { for file in [backup, partial] { unlink(file) } }
-        let client = try global.client(standardTimeout: .seconds(60), machine: SQLiteMachine.name)
+        let client = try global.client(defaultTimeout: .seconds(60), machine: SQLiteMachine.name)
         let index: LogIndex
         do {
             let isStale = freshness.guarantee == .stale

@@ -248,13 +248,13 @@ struct ApplierTests {
     @Test("Waiters are removed in the order of their entries")
     func waiterQueue() {
         var queue = waiters(from: 1, count: 4)
-        #expect(queue.take(at: 2) == nil)
-        #expect(queue.take(at: 1)?.id.index == 1)
-        #expect(queue.take(through: 2).all.map(\.id.index) == [2])
+        #expect(queue.remove(at: 2) == nil)
+        #expect(queue.remove(at: 1)?.id.index == 1)
+        #expect(queue.remove(through: 2).all.map(\.id.index) == [2])
         queue.append(waiters(from: 5, count: 2))
-        #expect(queue.take(after: 5).map(\.id.index) == [6])
+        #expect(queue.remove(after: 5).map(\.id.index) == [6])
         #expect(queue.count == 3 && queue.firstIndex == 3)
-        #expect(queue.take(through: 9).all.map(\.id.index) == [3, 4, 5])
+        #expect(queue.remove(through: 9).all.map(\.id.index) == [3, 4, 5])
         #expect(queue.count == 0)
     }
 }

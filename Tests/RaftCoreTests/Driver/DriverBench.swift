@@ -96,7 +96,7 @@ final class DriverBench {
             settle()
         }
         if acknowledged { acknowledge() }
-        _ = transport.take()
+        _ = transport.drainMessages()
     }
 
     /// Lets peer 2 acknowledge the whole log.

@@ -188,7 +188,7 @@ struct DriverTests {
         #expect(bench.storage.commits.count == commits)
         #expect(bench.proposals.errors.last?.code == .stopped && bench.proposals.results.count == 3)
         #expect(bench.reads.errors.last?.code == .stopped && bench.reads.results.count == 2)
-        #expect(bench.transport.take().isEmpty)
+        #expect(bench.transport.drainMessages().isEmpty)
     }
 
     @Test("A shutdown ends every call, and closes the storage after the last write (W2, R3)")

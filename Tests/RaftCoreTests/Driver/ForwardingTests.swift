@@ -345,7 +345,7 @@ struct ForwardingTests {
         bench.read(mayAskLeader: true)
         bench.settle()
         #expect(bench.reads.errors.map(\.code) == [.notLeader] && bench.reads.results.count == 1)
-        let questions = bench.transport.take().compactMap { message -> ReadIndex? in
+        let questions = bench.transport.drainMessages().compactMap { message -> ReadIndex? in
             if case .readIndex(let question) = message { question } else { nil }
         }
         let question = try #require(questions.first)
@@ -364,7 +364,7 @@ struct ForwardingTests {
         bench.settle()
         #expect(bench.reads.results.isEmpty)
         bench.hear(3, term: bench.engine.term.next)
-        let questions = bench.transport.take().compactMap { message -> ReadIndex? in
+        let questions = bench.transport.drainMessages().compactMap { message -> ReadIndex? in
             if case .readIndex(let question) = message { question } else { nil }
         }
         let question = try #require(questions.last)
@@ -401,7 +401,7 @@ extension DriverBench {
         let due = engine.times.heartbeat
         try #require(engine.role == .leader)
         for _ in 0..<10 where engine.times.heartbeat == due { ring() }
-        let sent = transport.take().compactMap { message -> Heartbeat? in
+        let sent = transport.drainMessages().compactMap { message -> Heartbeat? in
             if case .heartbeat(let heartbeat) = message { heartbeat } else { nil }
         }
         answerHeartbeat()
@@ -410,7 +410,7 @@ extension DriverBench {
 
     /// Returns the forwarded commands that were sent since the last call.
     func forwarded() -> [ForwardedCommands] {
-        transport.take().compactMap { if case .forwardedCommands(let message) = $0 { message } else { nil } }
+        transport.drainMessages().compactMap { if case .forwardedCommands(let message) = $0 { message } else { nil } }
     }
 
     /// Gets entries after its log from a leader, which has committed them.

@@ -127,7 +127,7 @@ final class RecordingTransport: Transport {
     func flush() {}
     func shutdown() async {}
     /// Returns the messages that were sent since the last call.
-    func take() -> [Message] {
+    func drainMessages() -> [Message] {
         envelopes.withLock { envelopes in
             defer { envelopes = [] }
             return envelopes.map(\.message)

@@ -114,10 +114,10 @@ struct DriverMarkTests {
         #expect(error.code == .amnesiac && error.outcome == .unknown && !error.message.contains("\n"))
         #expect(error.message.contains("start 6 was seen before") && error.message.contains("cannot rejoin"))
         #expect(bench.engine.hasFailed && bench.proposals.errors.map(\.outcome) == [.unknown])
-        _ = bench.transport.take()
+        _ = bench.transport.drainMessages()
         bench.receive(.heartbeat(Heartbeat(term: 9, stream: 1, previous: .zero, leaderCommit: 0, round: 1)), from: 3)
         bench.settle()
-        #expect(bench.transport.take().isEmpty)
+        #expect(bench.transport.drainMessages().isEmpty)
     }
 
     @Test("A node that one member refuses because of lost data waits until another member accepts it (M10, N6)")
@@ -126,19 +126,19 @@ struct DriverMarkTests {
         let heartbeat = Message.heartbeat(Heartbeat(term: 5, stream: 1, previous: .zero, leaderCommit: 0, round: 1))
         bench.driver.host.refusedAsAmnesiac(by: 2, "older")
         bench.settle()
-        _ = bench.transport.take()
+        _ = bench.transport.drainMessages()
         bench.receive(heartbeat, from: 3)
         bench.settle()
         for _ in 0..<10 {
             bench.ring()
             bench.settle()
         }
-        #expect(bench.transport.take().isEmpty && bench.engine.term == 1 && bench.failures.errors.isEmpty)
+        #expect(bench.transport.drainMessages().isEmpty && bench.engine.term == 1 && bench.failures.errors.isEmpty)
 
         bench.driver.host.reached(TestEngine.member(3), processRun: .unknown)
         bench.receive(heartbeat, from: 3)
         bench.settle()
-        #expect(!bench.transport.take().isEmpty && bench.engine.term == 5)
+        #expect(!bench.transport.drainMessages().isEmpty && bench.engine.term == 5)
         // Repeated refusals by the same member count once.
         for _ in 0..<3 { bench.driver.host.refusedAsAmnesiac(by: 2, "older") }
         bench.settle()
@@ -166,15 +166,15 @@ struct DriverMarkTests {
         let processRun = ProcessRun(startCounter: 3, nonce: 1, term: 4)
         bench.driver.host.reached(member, processRun: processRun)
         #expect(
-            bench.driver.host.objection(to: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))
+            bench.driver.host.refusal(of: member, processRun: ProcessRun(startCounter: 1 << 40, nonce: 7, term: 4))
                 == nil)
         #expect(
-            bench.driver.host.objection(to: member, processRun: processRun) == nil
+            bench.driver.host.refusal(of: member, processRun: processRun) == nil
                 && bench.driver.host.lastSeen(of: member) == processRun)
         let next = ProcessRun(startCounter: 4, nonce: 2, term: 4)
         bench.driver.host.reached(member, processRun: next)
         #expect(
-            bench.driver.host.objection(to: member, processRun: processRun) != nil
+            bench.driver.host.refusal(of: member, processRun: processRun) != nil
                 && bench.driver.host.lastSeen(of: member) == next)
     }
 
@@ -223,8 +223,8 @@ struct PeerRunsTests {
         var testDescription: String
         var seen: [ProcessRun]
         var shown: ProcessRun
-        /// A part of the expected objection; nil if there is none.
-        var objection: String?
+        /// A part of the expected refusal; nil if there is none.
+        var refusal: String?
     }
 
     static func processRun(_ start: UInt64, _ nonce: UInt64, term: Term) -> ProcessRun {
@@ -245,36 +245,36 @@ struct PeerRunsTests {
         Case(
             testDescription: "an earlier start", seen: [processRun(3, 1, term: 4), processRun(4, 2, term: 4)],
             shown: processRun(3, 3, term: 4),
-            objection: "start 4 was seen before"),
+            refusal: "start 4 was seen before"),
         Case(
             testDescription: "an earlier start in a later term", seen: [processRun(4, 2, term: 4)],
             shown: processRun(2, 3, term: 9),
-            objection: "start 4 was seen before"),
+            refusal: "start 4 was seen before"),
         Case(
             testDescription: "the same start number of another run", seen: [processRun(4, 2, term: 4)],
             shown: processRun(4, 3, term: 9),
-            objection: "another process had the same start number"),
+            refusal: "another process had the same start number"),
         Case(
             testDescription: "a later start in an earlier term",
             seen: [processRun(4, 2, term: 4), processRun(4, 2, term: 7)],
-            shown: processRun(5, 3, term: 6), objection: "term 7 was seen before"),
+            shown: processRun(5, 3, term: 6), refusal: "term 7 was seen before"),
         Case(testDescription: "an unknown run", seen: [processRun(4, 2, term: 4)], shown: .unknown),
     ]
 
     @Test("A node accepts later runs of a peer, and refuses earlier ones and copies (M10)", arguments: cases)
-    func objection(_ example: Case) {
+    func refusal(_ example: Case) {
         let memory = PeerRuns(own: .unknown)
         let member = TestEngine.member(2)
         for processRun in example.seen {
-            #expect(memory.objection(to: member, processRun) == nil)
+            #expect(memory.refusal(of: member, processRun) == nil)
             memory.remember(member, processRun)
         }
-        let objection = memory.objection(to: member, example.shown)
-        #expect((objection != nil) == (example.objection != nil))
-        if let expected = example.objection {
-            #expect(objection?.contains(expected) == true && objection?.contains("node 2") == true)
+        let refusal = memory.refusal(of: member, example.shown)
+        #expect((refusal != nil) == (example.refusal != nil))
+        if let expected = example.refusal {
+            #expect(refusal?.contains(expected) == true && refusal?.contains("node 2") == true)
         }
         // Another incarnation is another member.
-        #expect(memory.objection(to: Member(id: 2, incarnation: 999), example.shown) == nil)
+        #expect(memory.refusal(of: Member(id: 2, incarnation: 999), example.shown) == nil)
     }
 }

@@ -26,10 +26,10 @@ struct ReadGateTests {
     @Test("A lease read is answered without a round while the lease is valid (R4)")
     func leased() throws {
         let bench = try Self.leader()
-        _ = bench.transport.take()
+        _ = bench.transport.drainMessages()
         bench.read(.lease)
         bench.settle()
-        #expect(bench.reads.values.count == 1 && bench.transport.take().isEmpty)
+        #expect(bench.reads.values.count == 1 && bench.transport.drainMessages().isEmpty)
     }
 
     @Test("If the lease ends while a read is executed, the leader asks a quorum (R4)")
@@ -39,10 +39,10 @@ struct ReadGateTests {
         bench.environment.driver.run()
         // The lease ends before the state machine executes the read.
         bench.environment.set(bench.environment.now() + 1_000_000_000)
-        _ = bench.transport.take()
+        _ = bench.transport.drainMessages()
         bench.settle()
         #expect(bench.reads.results.isEmpty)
-        let rounds = bench.transport.take().compactMap { message -> UInt64? in
+        let rounds = bench.transport.drainMessages().compactMap { message -> UInt64? in
             if case .heartbeat(let beat) = message { beat.round } else { nil }
         }
         #expect(!rounds.isEmpty)

@@ -283,7 +283,7 @@ struct RepairTests {
             .logDamaged(
                 LogDamaged(term: 2, stream: leader.progress(of: 2).stream, intact: .zero, lostSnapshot: index))
         }
-        func take(_ index: LogIndex) {
+        func takeSnapshot(_ index: LogIndex) {
             leader.engine.snapshots.newest = Self.snapshot(at: Self.id(index, 1))
         }
         func offers(_ effects: Effects) -> [LogIndex] {
@@ -292,10 +292,10 @@ struct RepairTests {
                 return message.snapshot.last.index
             }
         }
-        take(2)
+        takeSnapshot(2)
         #expect(offers(leader.receive(lost(2))) == [2])
         #expect(offers(leader.receive(lost(2))).isEmpty)
-        take(4)
+        takeSnapshot(4)
         // The peer lost a later snapshot, so it needs a later one than the one under way.
         #expect(offers(leader.receive(lost(4))) == [4])
     }

@@ -104,19 +104,19 @@ struct TestEngine {
     @discardableResult
     mutating func step(_ input: Input) -> Effects {
         engine.step(input, at: now)
-        return takeEffects()
+        return drainEffects()
     }
 
     /// Proposes commands, and returns how many were accepted, why the others were not, and the effects.
     @discardableResult
     mutating func propose(_ commands: [[UInt8]]) -> (count: Int, refusal: Rejection?, effects: Effects) {
         let (count, refusal) = engine.propose(commands, at: now)
-        return (count, refusal, takeEffects())
+        return (count, refusal, drainEffects())
     }
 
-    private mutating func takeEffects() -> Effects {
+    private mutating func drainEffects() -> Effects {
         engine.checkInvariants()
-        var effects = engine.takeEffects()
+        var effects = engine.drainEffects()
         for (batch, id) in zip(effects.writes, effects.writeIDs) { writes.append((batch, id)) }
         for order in effects.orders {
             guard case .readEntries(let first, let last, let peer, let stream) = order, answersReads else { continue }
@@ -152,7 +152,7 @@ struct TestEngine {
     @discardableResult
     mutating func stopItself() -> Effects {
         engine.fail(because: "a test")
-        return engine.takeEffects()
+        return engine.drainEffects()
     }
 
     mutating func pass(milliseconds: UInt64) { now = now + milliseconds * 1_000_000 }

@@ -113,7 +113,7 @@ struct NodeMarkTests {
         example.change(&hard)
         var terms = TermRuns(base: example.base)
         for term in example.log { terms.append(LogID(term: term, index: terms.last.index.next)) }
-        let error = Self.mark.objection(to: RecoveredLog(hardState: hard, terms: terms), of: 1, location: "/d/1.mark")
+        let error = Self.mark.refusal(of: RecoveredLog(hardState: hard, terms: terms), of: 1, location: "/d/1.mark")
         #expect((error != nil) == (example.says != nil))
         guard let says = example.says else { return }
         #expect(error?.code == .amnesiac)
@@ -126,20 +126,20 @@ struct NodeMarkTests {
         "Emptied data is detected, and the advice depends on whether the node had a cluster (M10)")
     func emptied() {
         let pristine = RecoveredLog()
-        let error = Self.mark.objection(to: pristine, of: 1, location: "/d/1.mark", data: "/d/1")
+        let error = Self.mark.refusal(of: pristine, of: 1, location: "/d/1.mark", data: "/d/1")
         #expect(error?.code == .amnesiac)
         #expect(error?.message.contains("the data directory is empty, but this node has run before") == true)
         #expect(error?.message.contains("to start as a new node, delete both /d/1 and /d/1.mark") == true)
-        let free = NodeMark(member: Self.member, startCounter: 1).objection(to: pristine, of: 1, location: "m")
+        let free = NodeMark(member: Self.member, startCounter: 1).refusal(of: pristine, of: 1, location: "m")
         #expect(free?.code == .amnesiac)
         #expect(free?.message.contains("to start as a new node, delete both its data and m") == true)
     }
 
     @Test("The mark of another node is refused")
     func foreign() {
-        #expect(Self.mark.objection(to: RecoveredLog(), of: 2, location: "m")?.code == .foreign)
+        #expect(Self.mark.refusal(of: RecoveredLog(), of: 2, location: "m")?.code == .foreign)
         // The storage reports data that belongs to another node.
         let hard = HardState(member: Member(id: 2, incarnation: 1), startCounter: 9, term: 9)
-        #expect(Self.mark.objection(to: RecoveredLog(hardState: hard), of: 1, location: "m") == nil)
+        #expect(Self.mark.refusal(of: RecoveredLog(hardState: hard), of: 1, location: "m") == nil)
     }
 }

@@ -247,13 +247,16 @@ struct SessionTableTests {
     func serials() {
         var serials = SessionSerials(Self.limits(results: 3))
         #expect(serials.lowestUnanswered == 1)
-        #expect([serials.take(), serials.take(), serials.take(), serials.take()] == [1, 2, 3, nil])
+        #expect(
+            [serials.reserveSerial(), serials.reserveSerial(), serials.reserveSerial(), serials.reserveSerial()] == [
+                1, 2, 3, nil,
+            ])
         serials.end(2)
-        #expect(serials.lowestUnanswered == 1 && serials.take() == nil)
+        #expect(serials.lowestUnanswered == 1 && serials.reserveSerial() == nil)
         serials.end(1)
         #expect(serials.lowestUnanswered == 3)
-        #expect([serials.take(), serials.take(), serials.take()] == [4, 5, nil])
+        #expect([serials.reserveSerial(), serials.reserveSerial(), serials.reserveSerial()] == [4, 5, nil])
         for serial in 3...5 { serials.end(UInt64(serial)) }
-        #expect(serials.lowestUnanswered == 6 && serials.take() == 6)
+        #expect(serials.lowestUnanswered == 6 && serials.reserveSerial() == 6)
     }
 }

@@ -91,10 +91,10 @@ struct NodeMetricsTests {
             ("tcp:10.0.0.1:9000", "set metrics.allowInsecureTCP to true"),
             ("unix:/m,unix:/m", "unix:/m is given twice"), ("http://a", "“http://a”"),
         ])
-    func refused(_ addresses: String, _ complaintOfIt: String) throws {
+    func refused(_ addresses: String, _ itsProblem: String) throws {
         let yaml = "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']\nclients: { listen: ['unix:/c'] }"
-        let line = try complaint(yaml, settings: ["metrics.listen=\(addresses)"])
-        #expect(line.contains("metrics.listen") && line.contains(complaintOfIt), "\(line)")
+        let line = try problem(yaml, settings: ["metrics.listen=\(addresses)"])
+        #expect(line.contains("metrics.listen") && line.contains(itsProblem), "\(line)")
         #expect(
             try load(yaml, settings: ["metrics.listen=tcp:10.0.0.1:9000", "metrics.allowInsecureTCP=true"])
                 .metricsListen.count == 1)

@@ -48,14 +48,14 @@ struct RaftModuleTests {
     @Test("A mistake in a module's settings is reported with file, line and column")
     func wrongSettings() throws {
         let registry = try builtins(Self.limited)
-        func complaint(_ storage: String) -> String? {
+        func problem(_ storage: String) -> String? {
             #expect(throws: ConfigurationError.self) {
                 try load(Self.base + "storage: { module: limited\(storage) }", registry: registry)
             }?.description
         }
-        #expect(complaint(", limited: { room: 7 }") == "node.yaml:3:46: storage.limited.room: must be even")
-        #expect(complaint("")?.hasPrefix("storage.limited.room: is not given; accepted: a number of bytes") == true)
-        #expect(complaint(", limited: { size: 7 }")?.contains("unknown key storage.limited.size") == true)
+        #expect(problem(", limited: { room: 7 }") == "node.yaml:3:46: storage.limited.room: must be even")
+        #expect(problem("")?.hasPrefix("storage.limited.room: is not given; accepted: a number of bytes") == true)
+        #expect(problem(", limited: { size: 7 }")?.contains("unknown key storage.limited.size") == true)
     }
 
     @Test("A setting that a trace sink refuses is reported with file, line and column too")

@@ -141,7 +141,7 @@ struct AmnesiaTests {
             #expect(missing.code == .io && missing.message.contains("\(directory)/gone/mark"))
             #expect(!DaemonNode.isAmnesia(missing))
             #expect(
-                try complaint("node: { id: 1, data: /d/1/, mark: /d/1/mark }\nmembers: ['1=unix:/a']")
+                try problem("node: { id: 1, data: /d/1/, mark: /d/1/mark }\nmembers: ['1=unix:/a']")
                     .contains("the mark must be outside"))
             let memory = try load(
                 "node: { id: 1, mark: /d/1.mark }\nstorage: { module: memory }\nmembers: ['1=unix:/a']")

@@ -75,7 +75,7 @@ struct AdvertisedAddressTests {
             ("clients.advertise=tcp:[::]:7200", "clients.advertise"),
         ])
     func wildcards(setting: String, key: String) throws {
-        let line = try complaint(
+        let line = try problem(
             """
             node: { id: 1, data: /d }
             transport: { listen: ['tcp:0.0.0.0:7101'], unix: { allowInsecureTCP: true } }

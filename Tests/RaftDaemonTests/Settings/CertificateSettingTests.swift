@@ -13,14 +13,14 @@ struct CertificateSettingTests {
             ("key: /k", "tls.key: is given, but tls.certificate is not"),
         ])
     func incomplete(files: String, words: String) throws {
-        let line = try complaint(Self.base + "tls: { \(files) }")
+        let line = try problem(Self.base + "tls: { \(files) }")
         #expect(line.hasPrefix("node.yaml:3:") && line.contains(words), "\(line)")
         #expect(line.hasSuffix("set tls.certificate, tls.key, tls.authorities, or none of them"), "\(line)")
     }
 
     @Test("A refused TCP address has certificates as the first way out")
     func clearText() throws {
-        let line = try complaint(Self.base + "clients: { listen: ['tcp:10.0.0.1:1'] }")
+        let line = try problem(Self.base + "clients: { listen: ['tcp:10.0.0.1:1'] }")
         #expect(line.contains("give the node certificates with tls.certificate"), "\(line)")
     }
 
@@ -28,14 +28,14 @@ struct CertificateSettingTests {
         "A serial number or the fingerprint of a certificate is not taken for a revoked key",
         arguments: ["5F3A9C", [String](repeating: "AB", count: 32).joined(separator: ":")])
     func revokedKeys(text: String) throws {
-        let line = try complaint(Self.base + "tls: { revokedKeys: ['\(text)'] }")
+        let line = try problem(Self.base + "tls: { revokedKeys: ['\(text)'] }")
         #expect(line.contains("is not the fingerprint of a key") && line.contains("-pubkey"), "\(line)")
     }
 
     #if !TLS
     @Test("A program without TLS refuses certificates, and says which one has TLS")
     func withoutTLS() throws {
-        let line = try complaint(Self.base + "tls: { certificate: /c, key: /k, authorities: /a }")
+        let line = try problem(Self.base + "tls: { certificate: /c, key: /k, authorities: /a }")
         #expect(line.hasPrefix("node.yaml:3:21: tls.certificate: cannot be used"), "\(line)")
         #expect(line.contains("built without TLS") && line.contains("--traits default,TLS"), "\(line)")
     }

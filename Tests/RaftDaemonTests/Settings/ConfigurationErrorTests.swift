@@ -132,9 +132,9 @@ struct ConfigurationErrorTests {
 
     @Test("A missing value")
     func missing() throws {
-        #expect(try complaint("cluster: a") == "node.id: is not given; accepted: a whole number from 1")
-        #expect(try complaint("node: { id: 1 }\nmembers: ['1=unix:/a']").hasPrefix("node.data: is not given"))
-        #expect(try complaint("node: { id: 1, data: /d }").hasPrefix("transport.listen: is empty"))
+        #expect(try problem("cluster: a") == "node.id: is not given; accepted: a whole number from 1")
+        #expect(try problem("node: { id: 1 }\nmembers: ['1=unix:/a']").hasPrefix("node.data: is not given"))
+        #expect(try problem("node: { id: 1, data: /d }").hasPrefix("transport.listen: is empty"))
     }
 
     @Test(
@@ -152,7 +152,7 @@ struct ConfigurationErrorTests {
             ("bootstrap=", "--set bootstrap=: bootstrap: “” is neither true nor false"),
         ])
     func commandLine(setting: String, beginning: String) throws {
-        let line = try complaint(Self.base, settings: [setting])
+        let line = try problem(Self.base, settings: [setting])
         #expect(line.hasPrefix(beginning), "\(line)")
         #expect(!line.contains("\n"))
     }
@@ -169,19 +169,19 @@ struct ConfigurationErrorTests {
             ),
         ])
     func environment(variable: String, value: String, words: String) throws {
-        let line = try complaint(Self.base, environment: [variable: value])
+        let line = try problem(Self.base, environment: [variable: value])
         #expect(line.hasPrefix("environment variable \(variable): \(words)"), "\(line)")
         #expect(!line.contains("\n"))
     }
 
     @Test("A wrong value is an error even if another source overrides it")
     func overriddenMistake() throws {
-        let line = try complaint(Self.base + "tracing: { level: loud }", settings: ["tracing.level=info"])
+        let line = try problem(Self.base + "tracing: { level: loud }", settings: ["tracing.level=info"])
         #expect(line.hasPrefix("node.yaml:3:19: tracing.level"))
     }
 
     private func expect(_ mistake: Mistake, _ yaml: String) throws {
-        let line = try complaint(yaml)
+        let line = try problem(yaml)
         #expect(line.hasPrefix("node.yaml:\(mistake.place): "), "\(line)")
         for word in mistake.words { #expect(line.contains(word), "\(line)") }
         #expect(!line.contains("\n"))

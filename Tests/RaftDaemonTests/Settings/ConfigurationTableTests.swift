@@ -29,10 +29,10 @@ struct ConfigurationTableTests {
         let table = try builtins().table
         for key in table.keys {
             // Other nodes could not reach a node without members.
-            guard let standard = key.standard, key.name != "members" else { continue }
+            guard let defaultValue = key.defaultValue, key.name != "members" else { continue }
             let text =
-                if case .list(let elements) = standard.content { elements.joined(separator: ",") } else {
-                    "\(standard)"
+                if case .list(let elements) = defaultValue.content { elements.joined(separator: ",") } else {
+                    "\(defaultValue)"
                 }
             // Set the default value explicitly. The other settings are valid.
             _ = try load(

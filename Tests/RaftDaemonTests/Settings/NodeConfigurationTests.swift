@@ -32,7 +32,7 @@ struct NodeConfigurationTests {
         #expect(
             configuration.settings.origin("raft.snapshotEntries") == .environment("RAFTD_RAFT_SNAPSHOT_ENTRIES"))
         #expect(configuration.settings.origin("cluster") == .file("node.yaml", line: 1, column: 10))
-        #expect(configuration.settings.origin("raft.maximumSessions") == .standard)
+        #expect(configuration.settings.origin("raft.maximumSessions") == .default)
     }
 
     @Test("A node can be configured without a file")

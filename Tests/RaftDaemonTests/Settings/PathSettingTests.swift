@@ -66,7 +66,7 @@ struct PathSettingTests {
             "members=1=unix:$HOME/1.sock",
         ])
     func shell(setting: String) throws {
-        let line = try complaint("node: { id: 1, data: /d }\nmembers: ['1=unix:/a']", settings: [setting])
+        let line = try problem("node: { id: 1, data: /d }\nmembers: ['1=unix:/a']", settings: [setting])
         #expect(line.contains("which only a shell expands: write the absolute path"), "\(line)")
         #expect(!line.contains("\n"))
     }

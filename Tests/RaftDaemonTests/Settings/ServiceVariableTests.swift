@@ -41,7 +41,7 @@ struct ServiceVariableTests {
             ("RAFTD_SOMETHING_ELSE", "x"),
         ])
     func others(name: String, value: String) throws {
-        let line = try complaint(Self.base, environment: [name: value])
+        let line = try problem(Self.base, environment: [name: value])
         #expect(line.hasPrefix("environment variable \(name): is not a setting"), "\(line)")
         #expect(line.count < 200, "\(line)")
     }

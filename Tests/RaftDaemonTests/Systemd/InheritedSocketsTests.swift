@@ -92,7 +92,7 @@ struct InheritedSocketsTests {
                 close(socket)
                 close(plain)
             }
-            func complaint(_ descriptor: CInt, _ name: String) throws -> String {
+            func problem(_ descriptor: CInt, _ name: String) throws -> String {
                 do {
                     _ = try InheritedSockets([.init(descriptor: descriptor, name: name)], configuration(directory))
                     return "accepted"
@@ -101,10 +101,10 @@ struct InheritedSocketsTests {
                 }
             }
             #expect(
-                try complaint(socket, "peer").contains("transport.listen: does not contain unix:\(directory)/2.sock"))
-            #expect(try complaint(socket, "client").contains("clients.listen: does not contain"))
-            #expect(try complaint(socket, "raftd.socket").contains("FileDescriptorName=peer"))
-            #expect(try complaint(plain, "peer").contains("ListenStream="))
+                try problem(socket, "peer").contains("transport.listen: does not contain unix:\(directory)/2.sock"))
+            #expect(try problem(socket, "client").contains("clients.listen: does not contain"))
+            #expect(try problem(socket, "raftd.socket").contains("FileDescriptorName=peer"))
+            #expect(try problem(plain, "peer").contains("ListenStream="))
         }
     }
 

@@ -10,7 +10,7 @@ struct HistoryFormatTests {
         try HistoryReader(file: "f").read(Array(text.utf8), format: format)
     }
 
-    private func complaint(_ text: String, _ format: HistoryFormat = .automatic) -> String {
+    private func problem(_ text: String, _ format: HistoryFormat = .automatic) -> String {
         do {
             return "read as \(try read(text, format))"
         } catch {
@@ -92,10 +92,10 @@ struct HistoryFormatTests {
             ("invoke 1 read a@b", "words are separated by spaces"),
             ("invoke 1 read \u{E9}", "\\xc3"),
         ])
-    func complaints(text: String, expected: String) {
-        let complaint = complaint(text)
-        #expect(complaint.contains(expected), "\(complaint)")
-        #expect(complaint.hasPrefix("f:"))
+    func problems(text: String, expected: String) {
+        let problem = problem(text)
+        #expect(problem.contains(expected), "\(problem)")
+        #expect(problem.hasPrefix("f:"))
     }
 
     @Test("Jepsen's logs are recognized, and a timeout is an unknown outcome")
@@ -119,8 +119,8 @@ struct HistoryFormatTests {
                 .write("3"), .read("3"), .compareAndSet(expected: "3", new: "4", succeeded: false),
             ])
         #expect(operations.map(\.returned) == [nil, 4, 6])
-        #expect(complaint("INFO  jepsen.util - 0\t:invoke\t:cas\t[3").hasPrefix("f:1: \"[3\" is not a valid pair"))
-        #expect(complaint("invoke 1 read x", .jepsen).hasPrefix("f:1: there is no event of a Jepsen log"))
+        #expect(problem("INFO  jepsen.util - 0\t:invoke\t:cas\t[3").hasPrefix("f:1: \"[3\" is not a valid pair"))
+        #expect(problem("invoke 1 read x", .jepsen).hasPrefix("f:1: there is no event of a Jepsen log"))
     }
 
     @Test("Jepsen's logs may have spaces instead of tabs")
@@ -137,7 +137,7 @@ struct HistoryFormatTests {
                 .read(nil), .write("2"), .compareAndSet(expected: "2", new: "4", succeeded: true),
             ])
         #expect(withSpaces.map(\.returned) == [3, nil, 6])
-        #expect(complaint("INFO  jepsen.util - 0 :invoke :write").hasPrefix("f:1: an event has a process"))
+        #expect(problem("INFO  jepsen.util - 0 :invoke :write").hasPrefix("f:1: an event has a process"))
     }
 
     @Test("A key or a value of any bytes is read as reports print it", arguments: 0..<50)

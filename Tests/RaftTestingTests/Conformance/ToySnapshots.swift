@@ -72,7 +72,7 @@ final class ToySnapshots: SnapshotStore {
     }
 
     /// Remembers the snapshots in `batches`, which were committed or read at start.
-    func take(_ batches: [StorageBatch]) {
+    func recordBatches(_ batches: [StorageBatch]) {
         let snapshots = batches.compactMap(\.snapshot)
         guard let snapshot = fault == .firstSnapshotOfCommitWins ? snapshots.first : snapshots.last else { return }
         named.withLock { $0 = snapshot }

@@ -110,7 +110,7 @@ final class ToyStorage: CompleteStorage {
     /// Keeps everything but snapshots in memory.
     private func remember(_ batches: [StorageBatch]) throws {
         try memory.commit(batches.map(\.withoutSnapshot))
-        bodies.take(batches)
+        bodies.recordBatches(batches)
     }
 
     var snapshots: (any SnapshotStore)? { bodies }
@@ -136,7 +136,7 @@ final class ToyStorage: CompleteStorage {
         var refusal: StorageError?
         do {
             refusal = try state.withLock { try makeRoom(for: batches, $0) }
-            if refusal == nil { try take(batches) }
+            if refusal == nil { try applyBatches(batches) }
         } catch let error as StorageError where error.code == .full || error.code == .io {
             if fault == .failureSwallowed { return }
             // After a write that failed halfway the storage is not merely full any more.
@@ -177,7 +177,7 @@ final class ToyStorage: CompleteStorage {
         }
     }
 
-    private func take(_ batches: [StorageBatch]) throws {
+    private func applyBatches(_ batches: [StorageBatch]) throws {
         try bodies.check(batches) { try memory.recover().terms.base.index }
         if fault == .bodyRemovedTooEarly { bodies.removeSuperseded(by: batches) }
         try state.withLock { state in
@@ -207,7 +207,7 @@ final class ToyStorage: CompleteStorage {
             }
         }
         bodies.removeSuperseded(by: batches)
-        bodies.take(batches)
+        bodies.recordBatches(batches)
     }
 
     private func write(_ batches: [StorageBatch], _ state: inout State) throws {

@@ -123,7 +123,7 @@ final class ToyTransport: Transport {
     func accepts(_ other: ToyTransport) -> Bool {
         guard let member = other.identity?.member, let mine = identity?.member else { return false }
         let processRun = fault == .runNotReported ? .unknown : other.receiver?.processRun ?? .unknown
-        guard let reason = receiver?.objection(to: member, processRun: processRun) else { return true }
+        guard let reason = receiver?.refusal(of: member, processRun: processRun) else { return true }
         other.receiver?.refusedAsAmnesiac(by: mine.id, reason)
         return false
     }

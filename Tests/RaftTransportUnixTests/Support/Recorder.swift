@@ -16,7 +16,7 @@ final class Recorder: TransportReceiver {
         var present: Set<NodeID> = []
         var future: [NodeID] = []
         var processRun = ProcessRun.unknown
-        var objections: [NodeID: String] = [:]
+        var refusals: [NodeID: String] = [:]
         var greeted: [ProcessRun] = []
         var refusals: [String] = []
         var dialled: [String?] = []
@@ -42,7 +42,7 @@ final class Recorder: TransportReceiver {
     var dialled: [String?] { state.withLock { $0.dialled } }
 
     func set(processRun: ProcessRun) { state.withLock { $0.processRun = processRun } }
-    func object(to id: NodeID, _ reason: String) { state.withLock { $0.objections[id] = reason } }
+    func refuse(_ id: NodeID, _ reason: String) { state.withLock { $0.refusals[id] = reason } }
 
     func received(_ envelopes: [Envelope]) {
         state.withLock { $0.envelopes += envelopes }
@@ -76,10 +76,10 @@ final class Recorder: TransportReceiver {
 
     var processRun: ProcessRun { state.withLock { $0.processRun } }
 
-    func objection(to member: Member, processRun: ProcessRun) -> String? {
+    func refusal(of member: Member, processRun: ProcessRun) -> String? {
         state.withLock { state in
             state.greeted.append(processRun)
-            return state.objections[member.id]
+            return state.refusals[member.id]
         }
     }
 

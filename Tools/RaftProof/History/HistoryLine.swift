@@ -110,17 +110,17 @@ enum HistoryLine {
             guard time == nil else { throw HistoryLineError("only a comment may follow the time") }
             switch byte {
             case UInt8(ascii: "\""):
-                words.append(.quoted(String(historyBytes: try takeQuoted(&rest))))
+                words.append(.quoted(String(historyBytes: try readQuoted(&rest))))
             case UInt8(ascii: "@"):
                 rest.removeFirst()
-                let digits = takeBare(&rest)
+                let digits = readBare(&rest)
                 guard let number = UInt64(digits) else {
                     throw HistoryLineError(
                         "@\(digits) is not a valid time; write @ and a number from 0 to \(UInt64.max)")
                 }
                 time = number
             default:
-                let word = takeBare(&rest)
+                let word = readBare(&rest)
                 guard !word.isEmpty else {
                     let digits = String(byte, radix: 16)
                     throw HistoryLineError(
@@ -138,26 +138,26 @@ enum HistoryLine {
         return (words, time)
     }
 
-    private static func takeBare(_ rest: inout ArraySlice<UInt8>) -> String {
+    private static func readBare(_ rest: inout ArraySlice<UInt8>) -> String {
         let word = rest.prefix(while: HistoryText.isBare)
         rest = rest.dropFirst(word.count)
         return String(decoding: word, as: UTF8.self)
     }
 
-    private static func takeQuoted(_ rest: inout ArraySlice<UInt8>) throws(HistoryLineError) -> [UInt8] {
+    private static func readQuoted(_ rest: inout ArraySlice<UInt8>) throws(HistoryLineError) -> [UInt8] {
         rest.removeFirst()
         var bytes: [UInt8] = []
         while let byte = rest.popFirst() {
             switch byte {
             case UInt8(ascii: "\""): return bytes
-            case UInt8(ascii: "\\"): bytes.append(try takeEscape(&rest))
+            case UInt8(ascii: "\\"): bytes.append(try readEscape(&rest))
             default: bytes.append(byte)
             }
         }
         throw HistoryLineError("a quote is not closed; end the word with \"")
     }
 
-    private static func takeEscape(_ rest: inout ArraySlice<UInt8>) throws(HistoryLineError) -> UInt8 {
+    private static func readEscape(_ rest: inout ArraySlice<UInt8>) throws(HistoryLineError) -> UInt8 {
         switch rest.popFirst() {
         case UInt8(ascii: "n"): return UInt8(ascii: "\n")
         case UInt8(ascii: "t"): return UInt8(ascii: "\t")

@@ -38,7 +38,7 @@ extension ServerStep {
 
     mutating func carryOut(_ order: Effect, answers: inout [Input], _ logs: LogTree) {
         switch order {
-        case .takeSnapshot(let order, let snapshot): take(snapshot, order: order, logs)
+        case .takeSnapshot(let order, let snapshot): takeSnapshot(snapshot, order: order, logs)
         case .readSnapshot(_, let offset, let count, let peer, let stream):
             let bytes = [UInt8](repeating: 0, count: count)
             answers.append(.snapshotRead(bytes, offset: offset, for: peer, stream: stream))
@@ -64,7 +64,7 @@ extension ServerStep {
         }
     }
 
-    private mutating func take(_ snapshot: Snapshot, order: UInt64, _ logs: LogTree) {
+    private mutating func takeSnapshot(_ snapshot: Snapshot, order: UInt64, _ logs: LogTree) {
         guard let log = logs.prefix(of: memory, through: snapshot.last.index), logs.last(of: log) == snapshot.last,
             snapshot.last.index <= engine.commitIndex, logs.isPrefix(log, of: disk)
         else {

@@ -161,7 +161,7 @@ struct ServerStep {
     }
 
     private mutating func carryOutEffects(_ logs: inout LogTree) {
-        let effects = engine.takeEffects()
+        let effects = engine.drainEffects()
         var answers: [Input] = []
         // The log in memory comes first because the checks of the other effects use it.
         for (batch, id) in zip(effects.writes, effects.writeIDs) { submit(batch, as: id, &logs) }

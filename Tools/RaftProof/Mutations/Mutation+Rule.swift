@@ -103,7 +103,7 @@ extension Mutation {
         case .ignoreLostRecord: "D11"
         case .writeAheadLogUnchecked: "D12"
         case .readOldEntries: "D13"
-        case .openWithoutLock, .ignoreObjections: "M10"
+        case .openWithoutLock, .ignoreRefusals: "M10"
         case .ignoreFullDisk, .transferToFull, .stayFull, .writePastRefused: "D4"
         case .deliverBeforeGreeting, .acceptOtherName, .acceptOtherCluster, .believeSender: "N1"
         case .deliverToFormerIncarnation: "M7"

@@ -33,7 +33,7 @@ extension MutationCatalogue {
         .believeSender: "transport conformance, sender",
         .deliverToFormerIncarnation: "transport conformance, addressee",
         .carryAllWithoutCluster: "transport conformance, formation-only",
-        .ignoreObjections: "transport conformance, objections",
+        .ignoreRefusals: "transport conformance, refusedGreetings",
         .keepForAbsentPeers: "transport conformance, absent-peers",
         .deliverBeforeGreeting: "RaftTransportUnixTests.SwitchTests",
         .skipFrameChecksum: "RaftTransportUnixTests.SwitchTests",

@@ -24,7 +24,7 @@ struct SnapshotWatch: Sendable {
     }
 
     /// The longest time to wait for the next snapshot, in seconds.
-    private static let patience = 300.0
+    private static let timeout = 300.0
 
     private(set) var spans: [Span] = []
     private var nodes: [Int: Node] = [:]
@@ -60,8 +60,8 @@ struct SnapshotWatch: Sendable {
                 watch.observe(try files(in: cluster.path("\(node)")), of: node, at: seconds)
             }
             if now >= schedule.plannedEnd, watch.rounds >= count, watch.rounds > roundsBefore { return watch.spans }
-            for node in cluster.ids where seconds - (watch.spans.last { $0.node == node }?.end ?? 0) > patience {
-                throw BenchError("node \(node) took no snapshot in \(patience.grouped) s: lower raft.snapshotEntries")
+            for node in cluster.ids where seconds - (watch.spans.last { $0.node == node }?.end ?? 0) > timeout {
+                throw BenchError("node \(node) took no snapshot in \(timeout.grouped) s: lower raft.snapshotEntries")
             }
             try await Task.sleep(for: .milliseconds(20))
         }

@@ -67,7 +67,7 @@ final class Checkpointer: @unchecked Sendable {
         let growth = pages - excused
         if growth >= 2 * limit {
             wait()
-            _ = takeOutcome()
+            _ = collectOutcome()
             interruptReads()
             guard !restartLog(waiting: 100), failure == nil else { return }
             throw StorageError(
@@ -75,7 +75,7 @@ final class Checkpointer: @unchecked Sendable {
                 "\(path): the write-ahead log cannot be emptied; end the read that blocks it, or free some space"
             )
         } else if isCopying {
-            guard let isNearEnd = takeOutcome() else { return }
+            guard let isNearEnd = collectOutcome() else { return }
             nextAttempt = pages + limit / 32
             if growth >= limit {
                 interruptReads()
@@ -97,11 +97,11 @@ final class Checkpointer: @unchecked Sendable {
     func truncateLog() {
         guard failure == nil else { return }
         wait()
-        _ = takeOutcome()
+        _ = collectOutcome()
         if failure == nil { _ = restartLog(waiting: 20, mode: SQLITE_CHECKPOINT_TRUNCATE) }
     }
 
-    private func takeOutcome() -> Bool? {
+    private func collectOutcome() -> Bool? {
         guard let result = outcome.withLock({ $0.take() }) else { return nil }
         isCopying = false
         return attempt { try result.get() }

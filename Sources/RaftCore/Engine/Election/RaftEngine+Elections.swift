@@ -39,7 +39,7 @@ package struct Election: Hashable, Sendable {
 
     /// Removes and returns the vote that is owed.
     @discardableResult
-    mutating func takeOwedVote() -> OwedVote? { owedVote.take() }
+    mutating func removeOwedVote() -> OwedVote? { owedVote.take() }
 }
 
 // Leader election (§5.2, §5.4.1), with a pre-vote (D§9.6).
@@ -237,7 +237,7 @@ extension RaftEngine {
     }
 
     mutating func sendOwedVote() {
-        guard let owed = election.takeOwedVote() else { return }
+        guard let owed = election.removeOwedVote() else { return }
         // The term may have changed while the vote was being written (rules V1, V5).
         guard owed.term == term, hard.votedFor == owed.candidate else { return }
         send(

@@ -26,7 +26,7 @@ extension RaftEngine {
     /// Resets the state that belongs to one term.
     mutating func enteredTerm() {
         following = Following(verified: commitIndex)
-        election.takeOwedVote()
+        election.removeOwedVote()
         times.lastLeaderContact = nil
     }
 

@@ -75,7 +75,7 @@ extension RaftEngine {
     }
 
     /// Adds all refused entries to a write that changes the log, so that it continues the log on disk without a gap.
-    mutating func takeRefusedAlong(
+    mutating func addRefusedEntries(
         truncateAfter: inout LogIndex?, entries: inout EntryBatch, hardStateChanged: inout Bool
     ) {
         guard let first = log.firstRefused else { return }

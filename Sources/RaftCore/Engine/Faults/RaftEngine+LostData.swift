@@ -8,7 +8,7 @@ extension RaftEngine {
         joining.isDoubted = isDoubted
         guard isDoubted else { return }
         becomeFollower(of: nil)
-        election.takeOwedVote()
+        election.removeOwedVote()
         following = Following(verified: following.verified)
     }
 
@@ -40,7 +40,7 @@ extension RaftEngine {
     /// Replaces members that returned with a new incarnation. The old incarnation first loses its vote, then its place
     /// in the configuration. Each step can be continued from the configuration alone, so any leader can finish it.
     /// Returns true if a step was appended.
-    mutating func takeInReturned() -> Bool {
+    mutating func readmitReturned() -> Bool {
         guard handover == nil else { return false }
         for peer in knownPeers.incarnations where isReturned(peer) {
             guard let slot = progress.firstIndex(where: { $0.member.id == peer.id && $0.departure == nil }),

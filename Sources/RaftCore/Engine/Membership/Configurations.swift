@@ -23,7 +23,7 @@ package struct Configurations: Hashable, Sendable {
             all.append(logged)
         }
         all += recovered.configurations
-        takeEffect(for: own)
+        activate(for: own)
     }
 
     /// The configuration in effect: the last one in the log, committed or not (rule M2).
@@ -49,7 +49,7 @@ package struct Configurations: Hashable, Sendable {
 
     mutating func append(_ logged: LoggedMembership, for own: Member) {
         all.append(logged)
-        takeEffect(for: own)
+        activate(for: own)
         if let removedBy, logged.id.index > removedBy.index, ownSlot != nil { self.removedBy = nil }
     }
 
@@ -57,7 +57,7 @@ package struct Configurations: Hashable, Sendable {
     mutating func truncate(after index: LogIndex, for own: Member) {
         let lowest = max(index, committed.id.index)
         all.removeAll { $0.id.index > lowest }
-        takeEffect(for: own)
+        activate(for: own)
     }
 
     /// Removes all configurations before the last committed one.
@@ -75,7 +75,7 @@ package struct Configurations: Hashable, Sendable {
     mutating func reset(to snapshot: Snapshot, for own: Member) {
         if committed.membership.slot(of: own) != nil { lastNamed = committed.id }
         all = [snapshot.configuration]
-        takeEffect(for: own)
+        activate(for: own)
         guard ownSlot != nil else { return }
         removedBy = nil
         firstNamed = firstNamed ?? committed.id.index
@@ -83,7 +83,7 @@ package struct Configurations: Hashable, Sendable {
 
     mutating func recordRemoval(by configuration: LogID) { removedBy = configuration }
 
-    private mutating func takeEffect(for own: Member) {
+    private mutating func activate(for own: Member) {
         let membership = effective.membership
         quorum = membership.quorum
         ownSlot = membership.slot(of: own)

@@ -190,7 +190,7 @@ extension RaftEngine {
         }
         if !isVoter {
             handOverFromOutside()
-        } else if !takeInReturned() {
+        } else if !readmitReturned() {
             promoteCaughtUp()
             raiseVersions()
         }
@@ -198,12 +198,12 @@ extension RaftEngine {
 
     private mutating func advanceChange() {
         guard let pending = change, pending.unanswered.isEmpty else { return }
-        guard let goal = pending.goal ?? takeGoal(of: pending) else { return }
+        guard let goal = pending.goal ?? resolveGoal(of: pending) else { return }
         leadership.change?.goal = goal
         switch membership.step(toward: goal, isCaughtUp: { hasCaughtUp($0) }) {
         case .append(let next):
-            if let objection = objection(next) {
-                failChange(objection)
+            if let refusal = refusal(ofStep: next) {
+                failChange(refusal)
                 return
             }
             leadership.change?.hasAppended = true
@@ -220,7 +220,7 @@ extension RaftEngine {
         }
     }
 
-    private func objection(_ next: Membership) -> String? {
+    private func refusal(ofStep next: Membership) -> String? {
         // The limit of witnesses also applies to each step of a change (rule X1).
         next.witnessLimitError ?? missingQuorum(of: next)
     }
@@ -240,7 +240,7 @@ extension RaftEngine {
     }
 
     /// Returns the configuration that the call asks for, starting from the one in effect now.
-    private mutating func takeGoal(of pending: PendingChange) -> Membership? {
+    private mutating func resolveGoal(of pending: PendingChange) -> Membership? {
         // The configuration may have changed while new members answered.
         if let refusal = pending.request.refusal(inEffect: effective.id) {
             endChange(.failed(refusal))

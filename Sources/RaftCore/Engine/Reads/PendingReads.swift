@@ -100,7 +100,7 @@ struct PendingReads: Hashable, Sendable {
     }
 
     /// Removes all reads, and returns their origins.
-    mutating func takeAll() -> [ReadAsker] {
+    mutating func removeAll() -> [ReadAsker] {
         defer {
             held = []
             unconfirmed = []

@@ -55,13 +55,13 @@ struct FollowerReads: Hashable, Sendable {
     }
 
     /// Removes and returns the answered reads whose index is at most `index`.
-    mutating func takeAnswered(through index: LogIndex = LogIndex(.max)) -> [Answered] {
+    mutating func removeAnswered(through index: LogIndex = LogIndex(.max)) -> [Answered] {
         defer { answered.removeAll { $0.index <= index } }
         return answered.filter { $0.index <= index }
     }
 
     /// Removes and returns the reads that the leader has not answered.
-    mutating func takeUnanswered() -> [Read] {
+    mutating func removeUnanswered() -> [Read] {
         defer {
             asked = []
             waiting = []
@@ -109,7 +109,7 @@ extension RaftEngine {
     /// Stops waiting for an answer. The next question may take twice as long as this one, up to a limit.
     private mutating func endQuestion() {
         followerReads.endQuestion()
-        times.question.patience = min(2 * (now - times.question.asked), 6 * options.electionTimeout.lowerBound)
+        times.question.timeout = min(2 * (now - times.question.asked), 6 * options.electionTimeout.lowerBound)
     }
 
     /// Asks the leader for one read index for all waiting reads.
@@ -149,9 +149,9 @@ extension RaftEngine {
         guard !followerReads.answered.isEmpty else { return }
         // This node may have learned meanwhile that it is a witness, which has no state to read (rule X3).
         if isWitness {
-            for answered in followerReads.takeAnswered() { fail(answered.read, .witness) }
+            for answered in followerReads.removeAnswered() { fail(answered.read, .witness) }
         }
-        for answered in followerReads.takeAnswered(through: applySubmitted) {
+        for answered in followerReads.removeAnswered(through: applySubmitted) {
             effects.append(.readReady(answered.read.id, answered.proof))
         }
         disarmFollowerReads()
@@ -166,7 +166,7 @@ extension RaftEngine {
             for read in followerReads.removeExpired() { fail(read, .unconfirmed) }
         }
         // Only the answer to the last question counts. On a long link, none would arrive if questions came too often.
-        if followerReads.isAsking, now - times.question.asked >= times.question.patience {
+        if followerReads.isAsking, now - times.question.asked >= times.question.timeout {
             endQuestion()
         }
         if let leader, !followerReads.isAsking, !(followerReads.asked.isEmpty && followerReads.waiting.isEmpty) {
@@ -183,7 +183,7 @@ extension RaftEngine {
     /// Answers that already arrived stay valid.
     mutating func repeatUnansweredReads() {
         guard !followerReads.isEmpty else { return }
-        for read in followerReads.takeUnanswered() {
+        for read in followerReads.removeUnanswered() {
             if role == .leader {
                 serve(.call(read.id), read.kind)
             } else if leader == nil, read.kind != .follower {
@@ -197,8 +197,8 @@ extension RaftEngine {
     }
 
     mutating func failFollowerReads() {
-        for read in followerReads.takeUnanswered() { fail(read, .fenced) }
-        for answered in followerReads.takeAnswered() { fail(answered.read, .fenced) }
+        for read in followerReads.removeUnanswered() { fail(read, .fenced) }
+        for answered in followerReads.removeAnswered() { fail(answered.read, .fenced) }
         disarmFollowerReads()
     }
 

@@ -115,7 +115,7 @@ extension RaftEngine {
 
     /// Fails all reads that wait on this leader (rule R3).
     mutating func failReads(_ why: Rejection) {
-        for asker in leadership.reads.takeAll() {
+        for asker in leadership.reads.removeAll() {
             switch asker {
             case .call(let id): effects.append(.readFailed(id, why))
             // The peer then asks the next leader.

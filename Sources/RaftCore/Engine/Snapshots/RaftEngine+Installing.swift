@@ -40,7 +40,7 @@ extension RaftEngine {
             }
             return
         }
-        if admits(snapshot) { takeIn(request, from: sender) }
+        if admits(snapshot) { acceptChunk(request, from: sender) }
     }
 
     /// Returns whether this node already has everything that the snapshot contains. Commits the entries that the
@@ -54,7 +54,7 @@ extension RaftEngine {
         return true
     }
 
-    private mutating func takeIn(_ request: InstallSnapshot, from sender: Member) {
+    private mutating func acceptChunk(_ request: InstallSnapshot, from sender: Member) {
         let snapshot = request.snapshot
         guard let receiving = snapshots.receiving,
             receiving.snapshot.id == snapshot.id

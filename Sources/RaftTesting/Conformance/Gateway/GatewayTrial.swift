@@ -123,11 +123,11 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         for (command, reply) in replies {
             let bytes = (try? Machine.encoded(command)) ?? []
             let matching = calls.indices.filter { calls[$0].command == bytes }
-            guard let match = matching.first(where: { objection(to: reply, for: calls[$0].result) == nil }) else {
+            guard let match = matching.first(where: { refusal(of: reply, for: calls[$0].result) == nil }) else {
                 guard let first = matching.first else {
                     throw failure("the cluster did not get the command \(command)")
                 }
-                throw failure("\(command): \(objection(to: reply, for: calls[first].result) ?? "")")
+                throw failure("\(command): \(refusal(of: reply, for: calls[first].result) ?? "")")
             }
             calls.remove(at: match)
         }
@@ -188,7 +188,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             if case .failure(let error) = $0.result { error.outcome != .rejected } else { true }
         }
         guard applied < 2 else { throw failure("the command was applied \(applied) times") }
-        if let objection = objection(to: reply, for: call.result) { throw failure(objection) }
+        if let refusal = refusal(of: reply, for: call.result) { throw failure(refusal) }
     }
 
     /// Returns the reply to a command. A connection that ends without one leaves the outcome unknown.
@@ -205,7 +205,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     }
 
     /// Returns what is wrong with a reply in words; nil if it is right.
-    private func objection(to reply: Reply, for result: Result<Machine.Output, RaftError>) -> String? {
+    private func refusal(of reply: Reply, for result: Result<Machine.Output, RaftError>) -> String? {
         switch (reply, result) {
         case (.done(let output), .success(let expected)):
             guard let output, !Machine.areEqual(.success(output), .success(expected)) else { return nil }

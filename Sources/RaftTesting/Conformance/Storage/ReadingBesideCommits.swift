@@ -75,7 +75,7 @@ final class ReadingBesideCommits: Sendable {
                 continue
             }
             let index = LogIndex(random.next(in: now.purging.next.rawValue...now.committed.rawValue))
-            let problem = objection(to: index)
+            let problem = refusal(of: index)
             progress.withLock { progress in
                 progress.reads += 1
                 if let problem { progress.failure = failure(problem) }
@@ -84,7 +84,7 @@ final class ReadingBesideCommits: Sendable {
     }
 
     /// Reads the entry at `index` and returns what is wrong, in words.
-    private func objection(to index: LogIndex) -> String? {
+    private func refusal(of index: LogIndex) -> String? {
         do {
             let found = try storage.entries(in: index..<1201, maxBytes: 2000)
             guard !found.isEmpty, found.firstIndex == index, found == all.slice(from: index, maxCount: found.count)

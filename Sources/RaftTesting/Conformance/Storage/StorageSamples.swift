@@ -88,13 +88,13 @@ enum StorageSamples {
     ) throws -> StorageBatch {
         var batch = StorageBatch()
         var state = model
-        func take(_ change: (inout StorageBatch) -> Void) {
+        func addChange(_ change: (inout StorageBatch) -> Void) {
             change(&batch)
             state = model.applying([batch])
         }
         if random.chance(250) {
             let keep = random.index(below: state.entries.count + 1)
-            take { $0.truncateAfter = state.base.index + keep }
+            addChange { $0.truncateAfter = state.base.index + keep }
         }
         if random.chance(650) {
             let term = max(Term(state.last.term.rawValue + random.next(in: 0...1)), 1)
@@ -106,15 +106,15 @@ enum StorageSamples {
                 let size = random.chance(100) ? 6000 : random.index(below: 300)
                 entries = commands(first, 1 + random.index(below: 20), term: term, size: size)
             }
-            take { $0.entries = entries }
+            addChange { $0.entries = entries }
         }
         if random.chance(200) {
             let last = state.last
             if random.chance(250) {
-                take { $0.purgeThrough = LogID(term: last.term.next, index: last.index + 5) }
+                addChange { $0.purgeThrough = LogID(term: last.term.next, index: last.index + 5) }
             } else if !state.entries.isEmpty {
                 let position = state.entries[random.index(below: state.entries.count)].id(at: 0)
-                take { $0.purgeThrough = position }
+                addChange { $0.purgeThrough = position }
             }
         }
         if snapshots, let purge = batch.purgeThrough {

@@ -40,8 +40,9 @@ extension ConformanceProperty {
         "cluster-identity", "Nodes of different clusters with the same name do not connect.", rules: "N1")
     package static let formationOnly = ConformanceProperty(
         "formation-only", "Only formation messages pass between nodes that do not share a cluster yet.", rules: "M9")
-    package static let objections = ConformanceProperty(
-        "objections", "The receiver learns the process run of each peer, and can refuse its connection.", rules: "M10")
+    package static let refusedGreetings = ConformanceProperty(
+        "refusedGreetings", "The receiver learns the process run of each peer, and can refuse its connection.",
+        rules: "M10")
     package static let updateIdentity = ConformanceProperty(
         "update-identity", "After a change of identity a node proves the new one.", rules: "M9")
 

@@ -61,7 +61,7 @@ public struct TransportConformance: Sendable {
             (.clusterName, { try await $0.clusterName() }),
             (.clusterIdentity, { try await $0.clusterIdentity() }),
             (.formationOnly, { try await $0.formationOnly() }),
-            (.objections, { try await $0.objections() }),
+            (.refusedGreetings, { try await $0.refusedGreetings() }),
             (.disconnectedTold, { try await $0.disconnectedTold() }),
             (.reconnects, { try await $0.reconnects() }),
             (.absentPeers, { try await $0.absentPeers() }),

@@ -72,7 +72,7 @@ final class TransportListener: TransportReceiver {
         }
     }
 
-    func objection(to member: Member, processRun: ProcessRun) -> String? {
+    func refusal(of member: Member, processRun: ProcessRun) -> String? {
         state.withLock { state in
             state.runs[member] = processRun
             return state.refused.contains(member) ? "it has lost data" : nil

@@ -7,21 +7,21 @@ extension RaftTracer {
     /// It passes on warnings and errors. In a `RaftService` it passes on everything that the logger's level allows.
     /// Call `LoggingSystem.bootstrap` before. The log handler runs on a thread of the tracer. If it is too slow, events
     /// are dropped and counted.
-    public static var standard: RaftTracer { standard(Logger(label: "raft")) }
+    public static var `default`: RaftTracer { .default(Logger(label: "raft")) }
 
-    static func standard(_ logger: Logger) -> RaftTracer {
-        let sink = StandardSink(logger: logger)
+    static func `default`(_ logger: Logger) -> RaftTracer {
+        let sink = DefaultSink(logger: logger)
         return RaftTracer(sink: sink, level: max(.warning, sink.level))
     }
 
-    /// Gives a ``standard`` tracer the level of its logger. Other tracers keep their levels.
+    /// Gives a ``default`` tracer the level of its logger. Other tracers keep their levels.
     package func adoptLoggerLevel() {
-        if let sink = core.sink as? StandardSink { setLevel(sink.level) }
+        if let sink = core.sink as? DefaultSink { setLevel(sink.level) }
     }
 }
 
-/// The sink of a standard tracer. Only the tracer's level applies, so that an operator can change it.
-private struct StandardSink: TraceSink {
+/// The sink of a default tracer. Only the tracer's level applies, so that an operator can change it.
+private struct DefaultSink: TraceSink {
     /// The level of the logger.
     let level: TraceLevel
     /// The default handler of swift-log blocks while nothing reads its pipe. The node must not wait for it.
