@@ -1,6 +1,9 @@
 # `make help` lists the targets, and scripts/README.md says when to use which. Targets that build install what is missing first.
 SHELL := /bin/bash
 SWIFT ?= swift
+# SwiftPM passes traits to the compiler in the order of a set. With random hashes, any change of the environment, such as a
+# make inside of make, would give another order, and so rebuild every module of this package.
+override SWIFT := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT)
 PREFIX ?= /usr
 DESTDIR ?=
 # Debug builds compile each module as a whole, in one process: a first build then takes about 40 % less CPU time.
