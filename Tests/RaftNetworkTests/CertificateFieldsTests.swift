@@ -30,6 +30,16 @@ struct CertificateFieldsTests {
         (try? NIOSSLCertificate(bytes: bytes, format: .der)).map { CertificateFields($0) }
     }
 
+    /// Returns the fields of an authority that has these lines among its extensions.
+    private func authority(with extensions: String) throws -> CertificateFields {
+        let directory = try TemporaryDirectory()
+        let test = TestCertificates(emptyIn: directory.path)
+        try test.issueAuthority("root", extensions: extensions)
+        return try withExtendedLifetime(directory) {
+            CertificateFields(try NIOSSLCertificate.fromPEMFile(test.path("root.pem"))[0])
+        }
+    }
+
     @Test("No changed byte ends the process, and a certificate that cannot be read is forbidden (N3)")
     func changedBytes() throws {
         let intact = try #require(fields(bytes))
@@ -50,6 +60,15 @@ struct CertificateFieldsTests {
             }
         }
         #expect(unreadable > 0)
+    }
+
+    @Test("An extension whose identifier is a UUID is unknown, and no mistake of encoding", arguments: [false, true])
+    func largeIdentifier(isCritical: Bool) throws {
+        let certificate = try authority(
+            with: "2.25.329800735698586629295641978511506172918 = \(isCritical ? "critical, " : "")DER:05:00")
+        #expect(!certificate.isForbidden)
+        let defect = certificate.defect(forServer: true, isLeaf: false)
+        #expect(defect == (isCritical ? "has an unknown critical extension: issue a certificate without it" : nil))
     }
 }
 #endif

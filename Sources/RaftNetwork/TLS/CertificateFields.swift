@@ -39,9 +39,11 @@ struct CertificateFields: Equatable, Sendable {
 
         /// Decodes an extension, also one that spells out `critical: false`, as some authorities do against DER.
         private static func decodeExtension(_ parts: [ASN1Node]) -> Certificate.Extension? {
-            guard let first = parts.first, let oid = try? ASN1ObjectIdentifier(derEncoded: first),
+            guard let first = parts.first, first.identifier == .objectIdentifier,
                 let last = parts.last, let value = try? ASN1OctetString(derEncoded: last)
             else { return nil }
+            // swift-asn1 cannot hold a number as large as a UUID. No known extension has one.
+            let oid = (try? ASN1ObjectIdentifier(derEncoded: first)) ?? .anyUUID
             let isCritical = parts.count > 2 && (try? Bool(derEncoded: parts[1])) != false
             return Certificate.Extension(oid: oid, critical: isCritical, value: value.bytes)
         }
@@ -223,6 +225,7 @@ extension ASN1ObjectIdentifier {
     fileprivate static let policyMappings: Self = [2, 5, 29, 33]
     fileprivate static let policyConstraints: Self = [2, 5, 29, 36]
     fileprivate static let inhibitAnyPolicy: Self = [2, 5, 29, 54]
+    fileprivate static let anyUUID: Self = [2, 25]
     fileprivate static let ed25519Key: Self = [1, 3, 101, 112]
 }
 #endif
