@@ -70,5 +70,12 @@ struct CertificateFieldsTests {
         let defect = certificate.defect(forServer: true, isLeaf: false)
         #expect(defect == (isCritical ? "has an unknown critical extension: issue a certificate without it" : nil))
     }
+
+    @Test("A certificate can name a negative serial number of its issuer")
+    func negativeSerial() throws {
+        // The issuer is the DNS name “a”, and its serial number is -1.
+        let certificate = try authority(with: "authorityKeyIdentifier = DER:30:08:A1:03:82:01:61:82:01:FF")
+        #expect(certificate.namesSerialOfIssuer && !certificate.isSelfSigned)
+    }
 }
 #endif

@@ -14,20 +14,23 @@ struct CertificateFields: Equatable, Sendable {
     /// `X509.Certificate` would refuse certificates that TLS can use, such as those signed with RSA-PSS, and those
     /// whose defect we must name. It also does not keep the bytes of the key, which the fingerprint needs.
     private struct Body: Sendable {
-        let serial: Certificate.SerialNumber?
+        let serial: ArraySlice<UInt8>?
         let issuer: ArraySlice<UInt8>
         let subject: ArraySlice<UInt8>
         let key: ArraySlice<UInt8>
         /// The algorithm of the key, and its curve if it has one.
         let keyType: [ASN1ObjectIdentifier]
         let extensions: [Certificate.Extension]
+        /// The key identifier and the serial number of the issuer, if the certificate names them.
+        let issuerKeyID: ArraySlice<UInt8>?
+        let issuerSerial: ArraySlice<UInt8>?
 
         init?(_ bytes: [UInt8]) {
             guard let signed = try? DER.parse(bytes).children.first else { return nil }
             // The version is optional.
             let fields = signed.children.filter { !$0.hasTag(0) }
             guard fields.count >= 6, let algorithm = fields[5].children.first else { return nil }
-            serial = try? Certificate.SerialNumber(bytes: ArraySlice<UInt8>(derEncoded: fields[0]))
+            serial = fields[0].bytes
             issuer = fields[2].encodedBytes
             subject = fields[4].encodedBytes
             key = fields[5].encodedBytes
@@ -35,6 +38,12 @@ struct CertificateFields: Equatable, Sendable {
             let list = fields.first { $0.hasTag(3) }?.children.first?.children ?? []
             extensions = list.compactMap { Self.decodeExtension($0.children) }
             guard extensions.count == list.count else { return nil }
+            // `AuthorityKeyIdentifier` refuses a negative serial number. It also decodes and sorts the issuer's names,
+            // of which a stranger can send thousands.
+            let issuerID = extensions.first { $0.oid == .X509ExtensionID.authorityKeyIdentifier }
+            let parts = issuerID.flatMap { try? DER.parse($0.value) }?.children ?? []
+            issuerKeyID = parts.first { $0.hasTag(0) }?.bytes
+            issuerSerial = parts.first { $0.hasTag(2) }?.bytes
         }
 
         /// Decodes an extension, also one that spells out `critical: false`, as some authorities do against DER.
@@ -105,9 +114,6 @@ struct CertificateFields: Equatable, Sendable {
     private var keyID: SubjectKeyIdentifier? {
         find(.X509ExtensionID.subjectKeyIdentifier) { try SubjectKeyIdentifier($0) }
     }
-    private var issuerID: AuthorityKeyIdentifier? {
-        find(.X509ExtensionID.authorityKeyIdentifier) { try AuthorityKeyIdentifier($0) }
-    }
 
     /// - Parameter now: The time in seconds since 1970.
     func isValid(at now: Int64) -> Bool { notBefore <= now && now <= notAfter }
@@ -126,18 +132,18 @@ struct CertificateFields: Equatable, Sendable {
     }
 
     /// Whether the certificate names one certificate of its issuer, so that a renewed one does not count.
-    var namesSerialOfIssuer: Bool { issuerID?.authorityCertSerialNumber != nil }
+    var namesSerialOfIssuer: Bool { body?.issuerSerial != nil }
 
     /// Returns whether this certificate names `other` as its issuer. Does not check the signature.
     func names(issuer other: CertificateFields) -> Bool {
-        let serial = issuerID?.authorityCertSerialNumber
+        let serial = body?.issuerSerial
         return namesKey(of: other) && (serial == nil || serial == other.body?.serial)
     }
 
     /// Returns whether the subject and the key of `other` are those of the issuer, as far as this one says.
     func namesKey(of other: CertificateFields) -> Bool {
         guard let issuer, issuer == other.subject else { return false }
-        guard let named = issuerID?.keyIdentifier, let id = other.keyID else { return true }
+        guard let named = body?.issuerKeyID, let id = other.keyID else { return true }
         return named == id.keyIdentifier
     }
 
@@ -212,6 +218,11 @@ extension CertificateFields: CustomStringConvertible {
 extension ASN1Node {
     fileprivate var children: [ASN1Node] {
         if case .constructed(let nodes) = content { Array(nodes) } else { [] }
+    }
+
+    /// The content of a value that has no children.
+    fileprivate var bytes: ArraySlice<UInt8>? {
+        if case .primitive(let bytes) = content { bytes } else { nil }
     }
 
     /// Returns whether this is the optional field that RFC 5280 writes as `[number]`.
