@@ -77,5 +77,11 @@ struct CertificateFieldsTests {
         let certificate = try authority(with: "authorityKeyIdentifier = DER:30:08:A1:03:82:01:61:82:01:FF")
         #expect(certificate.namesSerialOfIssuer && !certificate.isSelfSigned)
     }
+
+    @Test("A name is shown whatever its type of string is", arguments: [0x0C, 0x13, 0x14] as [UInt8])
+    func typeOfString(tag: UInt8) {
+        let name: [UInt8] = [0x30, 14, 0x31, 12, 0x30, 10, 6, 3, 0x55, 4, 3, tag, 3] + Array("a_b".utf8)
+        #expect(CertificateFields.quoted(name[...]) == "“a_b”")
+    }
 }
 #endif

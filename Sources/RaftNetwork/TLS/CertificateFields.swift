@@ -197,11 +197,13 @@ struct CertificateFields: Equatable, Sendable {
 
     /// Returns the common name in the name of a subject or an issuer, in quotes, and safe for one line of a log.
     static func quoted(_ name: ArraySlice<UInt8>?) -> String {
-        let parsed = try? DistinguishedName(derEncoded: DER.parse(name ?? []))
-        let attributes = parsed?.flatMap { Array($0) } ?? []
-        let common = attributes.last { $0.type == .RDNAttributeType.commonName } ?? attributes.last
-        let text = common.flatMap { String($0.value) } ?? "?"
-        return "“\(EscapedText.line(String(decoding: text.utf8.prefix(64), as: UTF8.self)))”"
+        // `DistinguishedName` has no text for a T61String, or for a PrintableString with a character such as “_”.
+        let attributes = (try? DER.parse(name ?? []))?.children.flatMap(\.children).map(\.children) ?? []
+        let common = attributes.last { parts in
+            parts.first.flatMap { try? ASN1ObjectIdentifier(derEncoded: $0) } == .RDNAttributeType.commonName
+        }
+        let text = (common ?? attributes.last)?.last?.bytes ?? []
+        return "“\(EscapedText.line(String(decoding: text.prefix(64), as: UTF8.self)))”"
     }
 
     static func date(_ seconds: Int64) -> String {
