@@ -26,6 +26,15 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         case ended
     }
 
+    /// The steps by which a connection ends after its certificates were replaced.
+    private enum Retirement {
+        case notBegun
+        /// The connection ends as soon as no answer is pending.
+        case waitingForIdle
+        /// Further requests are not read either, so that all answers are sent soon.
+        case notReading
+    }
+
     let connection: Listener.Connection
     /// The owner of the client's certificate, or the member that relays. Nil for a client without TLS.
     let owner: CertifiedIdentity?
@@ -64,11 +73,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     private(set) var client = SessionOpenings.Client.unknown
     let unread: UnreadAnswers
     private var deadline: Scheduled<Void>?
-    /// Whether the connection ends as soon as no answer is pending, because its certificates were replaced.
-    private var endsWhenIdle = false
-    /// Whether further requests are not read, so that all answers are sent soon.
-    private var endsReading = false
-    private var retirement: Scheduled<Void>?
+    private var retirement = Retirement.notBegun
+    private var retirementTimer: Scheduled<Void>?
     /// The greatest frame length that this client accepts.
     private(set) var peerMaximumLength = ClientProtocol.maximumHandshakeLength
 
@@ -137,8 +143,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         case .greeting, .leaving, .ended: false
         case .answering: true
         case .open:
-            endsReading || isWaitingForTurn || hasWaitingCommand || inFlight >= hub.limits.maximumInFlight
-                || outbound.readableBytes > hub.limits.pausingUnsentBytes
+            retirement == .notReading || isWaitingForTurn || hasWaitingCommand
+                || inFlight >= hub.limits.maximumInFlight || outbound.readableBytes > hub.limits.pausingUnsentBytes
         }
     }
 
@@ -318,7 +324,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         }
         process()
         if case .open = phase, hub.isDraining { return leaveIfIdle() }
-        if endsWhenIdle { leaveIfIdle() }
+        if retirement != .notBegun { leaveIfIdle() }
         readIfWanted()
     }
 
@@ -370,9 +376,9 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     /// fails. The connection first waits for a moment without calls. After half of the time, it stops reading. A call
     /// may take as long as a change of the membership, and needs the other half.
     private func retire(within time: Duration) {
-        endsWhenIdle = true
-        retirement = hub.eventLoop.assumeIsolated().scheduleTask(in: (time / 2).timeAmount) { [self] in
-            endsReading = true
+        retirement = .waitingForIdle
+        retirementTimer = hub.eventLoop.assumeIsolated().scheduleTask(in: (time / 2).timeAmount) { [self] in
+            retirement = .notReading
             leaveIfIdle()
         }
         leaveIfIdle()
@@ -421,8 +427,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         phase = .ended
         deadline?.cancel()
         deadline = nil
-        retirement?.cancel()
-        retirement = nil
+        retirementTimer?.cancel()
+        retirementTimer = nil
         context = nil
         hub.unfinished.remove(self)
         decoder = ClientFrameDecoder()
