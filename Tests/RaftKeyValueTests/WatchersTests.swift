@@ -88,6 +88,18 @@ struct WatchersTests {
         #expect(revisions == (puts == 64 ? [66] : nil))
     }
 
+    @Test("A watcher that starts in the future has no progress, also after an earlier change of its key has woken it")
+    mutating func futureStart() throws {
+        watchers.insert(WatchRequest(.key([1]), from: 4), as: 1)
+        try put([1])
+        let woken = watchers.advance(to: store)
+        #expect(woken == [1] && watchers.progress(of: 1) == nil)
+        try put([1], times: 2)
+        _ = watchers.advance(to: store)
+        let revisions = try drain(1)
+        #expect(revisions == [4] && watchers.progress(of: 1) == 4)
+    }
+
     @Test("A cursor within a revision keeps its place on a member that does not have that revision yet")
     mutating func laggingMember() throws {
         var cursor = WatchRequest(.all, from: 2)

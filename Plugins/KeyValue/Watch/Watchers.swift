@@ -100,8 +100,9 @@ public struct Watchers: Sendable {
     /// Returns the revision up to which a watcher has had all events; nil if it starts after the next revision.
     public func progress(of id: ID) -> Revision? {
         guard let watcher = watchers[id] else { return nil }
-        guard watcher.slot != nil else { return max(watcher.next, 1) - 1 }
-        return watcher.next - 1 <= revision ? revision : nil
+        let passed = max(watcher.next, 1) - 1
+        guard passed <= revision else { return nil }
+        return watcher.slot == nil ? passed : revision
     }
 
     /// Returns the slot of the watcher.
