@@ -46,6 +46,23 @@ final class Call {
         var isLast: Bool
     }
 
+    private enum InputPhase {
+        /// The client may send more.
+        case arriving
+        /// The client has sent everything, but some requests are not handled yet.
+        case complete
+        /// All requests were passed on.
+        case handled
+    }
+
+    private enum ReplyPhase {
+        case open
+        /// The call takes no more replies, but its end is not written yet.
+        case ending
+        /// The end is written, or the client has left.
+        case closed
+    }
+
     let id: Int
     let method: Method
     let format: Format
@@ -63,8 +80,9 @@ final class Call {
     private var onlyRequest: [UInt8]?
     /// The time since which the call waits for the rest of a request.
     private var incompleteSince: NIODeadline?
-    private(set) var hasAllInput = false
-    private var hasTakenAllInput = false
+    private var inputPhase = InputPhase.arriving
+    /// Whether the client has ended its requests.
+    var hasAllInput: Bool { inputPhase != .arriving }
     /// The memory of the last request, once it is decoded.
     var requestBytes = 0
     /// The bytes of HTTP/2's window that the client has used.
@@ -75,9 +93,9 @@ final class Call {
     private var hasWrittenHeaders = false
     private var isChanged = false
     private var wantsResume = false
-    private(set) var hasWrittenEnd = false
+    private var replyPhase = ReplyPhase.open
     /// Whether the call takes no more replies.
-    private(set) var hasEnded = false
+    var hasEnded: Bool { replyPhase != .open }
     private(set) var failure: EtcdError?
     private(set) var httpStatus = 200
     private(set) var contentType = "application/json"
@@ -114,7 +132,7 @@ final class Call {
     var wantsInput: Bool { handler?.takesRequests ?? true }
 
     func receive(_ bytes: ByteBuffer?, isLast: Bool) {
-        if isLast { hasAllInput = true }
+        if isLast, inputPhase == .arriving { inputPhase = .complete }
         guard !hasEnded else { return }
         if let bytes { received.append(bytes) }
         handleRequests()
@@ -128,7 +146,7 @@ final class Call {
     private func handleRequests() {
         guard !hasEnded else { return }
         do {
-            guard !hasTakenAllInput else { return try countReceived() }
+            guard inputPhase != .handled else { return try countReceived() }
             let limit = server.options.maximumRequestBytes
             if method.takesStream { try handleStream(atMost: limit) } else { try handleOnlyRequest(atMost: limit) }
             // Base64 and the names of the fields make JSON longer.
@@ -149,7 +167,7 @@ final class Call {
         }
         guard hasAllInput else { return }
         let request = onlyRequest.take() ?? received.readBytes(received.count)
-        hasTakenAllInput = true
+        inputPhase = .handled
         incompleteSince = nil
         // From here on the request counts where it waits.
         try countReceived()
@@ -170,7 +188,7 @@ final class Call {
                 guard received.count == 0 else {
                     throw EtcdError(.invalidArgument, "the last request is incomplete")
                 }
-                hasTakenAllInput = true
+                inputPhase = .handled
                 return handler.requestsEnded()
             }
             incompleteSince = nil
@@ -249,19 +267,17 @@ final class Call {
     func finish() {
         guard !hasEnded else { return }
         markChanged()
-        end()
+        end(in: .ending)
     }
 
     /// Drops the call, because its reply is written or its client has left.
     func close() {
-        hasWrittenEnd = true
-        end()
+        end(in: .closed)
         for bytes in exchange(&outgoing, with: []) { addUnsent(-bytes.readableBytes) }
     }
 
-    private func end() {
-        guard !hasEnded else { return }
-        hasEnded = true
+    private func end(in phase: ReplyPhase) {
+        guard exchange(&replyPhase, with: phase) == .open else { return }
         received = RequestBuffer()
         onlyRequest = nil
         connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
@@ -298,8 +314,11 @@ final class Call {
         }
         isChanged = false
         if wantsResume { markChanged() }
-        guard !hasWrittenEnd, hasEnded || !outgoing.isEmpty else { return nil }
-        hasWrittenEnd = hasEnded
+        switch replyPhase {
+        case .open: if outgoing.isEmpty { return nil }
+        case .ending: replyPhase = .closed
+        case .closed: return nil
+        }
         return Output(
             isFirst: !exchange(&hasWrittenHeaders, with: true), body: exchange(&outgoing, with: []),
             isLast: hasEnded)

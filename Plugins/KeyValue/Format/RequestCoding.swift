@@ -269,12 +269,14 @@ extension ByteReader {
 
     /// Each level takes at least 1 of `room`, which so bounds the depth too.
     private mutating func readTransaction(room: Int, total: inout Int) throws -> KeyValueTransaction {
-        let counts = (Int(try read(UInt8.self)), Int(try read(UInt8.self)), Int(try read(UInt8.self)))
-        let room = try KeyValueTransaction.check(lengths: counts.0, counts.1, counts.2, room: room, total: &total)
+        let comparisons = Int(try read(UInt8.self))
+        let successes = Int(try read(UInt8.self))
+        let failures = Int(try read(UInt8.self))
+        let room = try KeyValueTransaction.check(lengths: comparisons, successes, failures, room: room, total: &total)
         var transaction = KeyValueTransaction()
-        for _ in 0..<counts.0 { transaction.comparisons.append(try readComparison()) }
-        for _ in 0..<counts.1 { transaction.success.append(try readOperation(room: room, total: &total)) }
-        for _ in 0..<counts.2 { transaction.failure.append(try readOperation(room: room, total: &total)) }
+        for _ in 0..<comparisons { transaction.comparisons.append(try readComparison()) }
+        for _ in 0..<successes { transaction.success.append(try readOperation(room: room, total: &total)) }
+        for _ in 0..<failures { transaction.failure.append(try readOperation(room: room, total: &total)) }
         return transaction
     }
 
