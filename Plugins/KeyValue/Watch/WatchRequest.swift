@@ -2,8 +2,12 @@
 ///
 /// The stream's answers are ``KeyValueAnswer/watch(_:)``. They have each change once, in the order of the revisions. If
 /// a change that the watch needs is compacted, the stream throws a refusal with ``KeyValueError/Code/compacted``. The
-/// compaction of changes to other keys does not end a watch that waits, unless its node installs a snapshot. Call
-/// `RaftStream.requestProgress()` now and then to make that rare; a client does so by itself.
+/// compaction of changes to other keys does not end a watch that waits, unless its node installs a snapshot, or makes
+/// and compacts very many changes in one batch.
+///
+/// A client that loses its node, or gets no answer from it for some seconds, opens the watch again at its last cursor.
+/// That fails if the cursor is compacted by then, whichever keys have changed. A client has its cursors moved on
+/// regularly to make that rare.
 public struct WatchRequest: Hashable, Sendable {
     public var span: KeySpan
     /// The first revision whose changes are wanted; it may be in the future. Nil for the changes from now on.
