@@ -14,7 +14,7 @@ package struct OperatorCalls: Sendable {
         /// The number of the call in `ClientTally`.
         let number: Int
         /// Decodes the call, runs it, and returns the JSON of its reply.
-        fileprivate let run: @Sendable (EncodedCall) async throws(RaftError) -> [UInt8]
+        fileprivate let run: @Sendable (EncodedCall, UnreadAnswers) async throws(RaftError) -> [UInt8]
     }
 
     private(set) var handlers: [String: Handler] = [:]
@@ -33,11 +33,15 @@ package struct OperatorCalls: Sendable {
     ) {
         precondition(handlers[Call.name] == nil, "two calls have the name \(Call.name)")
         handlers[Call.name] = Handler(name: Call.name, policy: Call.policy, number: tally.addCall(named: Call.name)) {
-            encoded throws(RaftError) in
+            encoded, unread throws(RaftError) in
             let call = try encoded.decode(as: Call.self)
-            do { return WireJSON.encode(try await answer(call)) } catch {
+            let reply: Call.Reply
+            do { reply = try await answer(call) } catch {
                 throw error as? RaftError ?? RaftError(.refused, "\(error)", outcome: .unknown)
             }
+            // Encoding takes the thread from all other calls, so a client that has left or does not read gets none.
+            if Call.policy.cost == .largeReport, !unread.hasRoom { throw RaftError.unreadAnswers }
+            return WireJSON.encode(reply)
         }
     }
 
@@ -48,9 +52,7 @@ package struct OperatorCalls: Sendable {
         let task = startTask {
             await TraceContext.ofRequest.withValue(call.trace) {
                 do throws(RaftError) {
-                    let reply = try await handler.run(encoded)
-                    if handler.policy.cost == .largeReport, !call.connection.unread.hasRoom { throw .unreadAnswers }
-                    call.answer(.reply(reply))
+                    call.answer(.reply(try await handler.run(encoded, call.connection.unread)))
                 } catch {
                     call.answer(error)
                 }
