@@ -278,6 +278,18 @@ struct StoredNodeTests {
         }
     }
 
+    @Test("Small backups that begin at the same time keep to the limit (Q1)")
+    func simultaneousBackups() async throws {
+        try await live(adding: [1]) { node in
+            let backups = OfferedBackups(raft: node, shortTimeout: 60_000_000_000)
+            _ = try await backups.offer(of: "")
+            await withDiscardingTaskGroup { group in
+                for _ in 0..<64 { group.addTask { _ = try? await backups.offer(of: "") } }
+            }
+            #expect(backups.count <= 4)
+        }
+    }
+
     // MARK: Three nodes
 
     @Test("A short leader hands over, and with two short voters every member takes only what frees room (D15)")

@@ -37,9 +37,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
     /// - Parameter machine: The name of the state machine.
     func offer(of machine: String) async throws(RaftError) -> BackupOffer {
         // A small copy of a state on disk gives its slot in the node back at once, and is then kept in memory.
-        guard count < Self.limit || releaseUnused() else {
-            throw RaftError(.overloaded, "\(Self.limit) backups are in progress, which is the limit: try again later")
-        }
+        try makeRoom()
         let backup: RaftBackup
         do { backup = try await raft.backup(.stale) } catch {
             guard error.code == .overloaded, releaseUnused() else { throw error }
@@ -48,7 +46,8 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         guard !Task.isCancelled else { throw RaftError(.cancelled, "the client has disconnected") }
         let id = BackupID(node: backup.node, number: .random(in: 0 ... .max))
         let offer = Offer(size: backup.snapshot.size, read: backup.makeReader(), lastRead: raft.now)
-        offers.withLock { $0[id.number] = offer }
+        // Other calls may have taken the room meanwhile.
+        while !add(offer, as: id.number) { try makeRoom() }
         raft.timedQueue.schedule(self, at: raft.now)
         return BackupOffer(id: id, snapshot: backup.snapshot, clusterName: backup.clusterName, machine: machine)
     }
@@ -76,6 +75,21 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         offers.withLock { $0[id.number]?.bytesRead += UInt64(bytes.count) }
         if offer.size - offset <= UInt64(bytes.count) { raft.timedQueue.schedule(self, at: raft.now) }
         return bytes
+    }
+
+    private func makeRoom() throws(RaftError) {
+        guard count < Self.limit || releaseUnused() else {
+            throw RaftError(.overloaded, "\(Self.limit) backups are in progress, which is the limit: try again later")
+        }
+    }
+
+    /// Keeps a backup, unless the limit is reached.
+    private func add(_ offer: Offer, as number: UInt64) -> Bool {
+        offers.withLock { offers in
+            guard offers.count < Self.limit else { return false }
+            offers[number] = offer
+            return true
+        }
     }
 
     /// Releases the backup that was unused for longest, if one is finished or abandoned.
