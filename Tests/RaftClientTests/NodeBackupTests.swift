@@ -110,6 +110,19 @@ struct NodeBackupTests {
         }
     }
 
+    @Test("A backup whose chunks were requested again is not replaced before its end is read (Q1)")
+    func repeatedChunks() async throws {
+        try await withNode { node, _, _ in
+            let backups = OfferedBackups(raft: node.raft, shortTimeout: 60_000_000_000)
+            let offer = try await backups.offer(of: "")
+            for _ in 1...3 { _ = try await backups.offer(of: "") }
+            for _ in 1...2 { _ = try await backups.read(offer.id, at: 0, count: Int(offer.snapshot.size) - 1) }
+            #expect(await code { () async throws(RaftError) in try await backups.offer(of: "") } == .overloaded)
+            _ = try await backups.read(offer.id, at: offer.snapshot.size - 1, count: 1)
+            #expect(await code { () async throws(RaftError) in try await backups.offer(of: "") } == nil)
+        }
+    }
+
     @Test("A request for an impossible part of a backup is refused (Q1)")
     func impossibleParts() async throws {
         try await withNode { _, client, _ in

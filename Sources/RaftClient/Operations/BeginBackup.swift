@@ -51,7 +51,8 @@ package struct BackupOffer: Hashable, Codable, Sendable {
 extension RaftClient {
     /// Has a node take a snapshot, and returns it as a backup. Its function `write(to:)` makes the file.
     ///
-    /// The node keeps the backup until it has not been read for a minute. Keep the client open meanwhile.
+    /// The node keeps the backup until it was read once, or has not been read for a minute. Keep the client open
+    /// meanwhile.
     /// - Parameter guarantee: With `stale`, the first endpoint gives what it has applied. With any other, the leader
     ///   gives everything that was acknowledged before.
     /// - Throws: `RaftError` as a query does; `snapshotFailed`; `overloaded` if four backups are open.

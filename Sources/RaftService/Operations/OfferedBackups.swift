@@ -11,9 +11,11 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         let size: UInt64
         let read: @Sendable (UInt64, Int) async throws -> [UInt8]
         var bytesRead: UInt64 = 0
+        var isEndRead = false
         var lastRead: Instant
 
-        var isFinished: Bool { bytesRead >= size }
+        /// The count alone is not enough, because a client may ask for a chunk again.
+        var isFinished: Bool { isEndRead && bytesRead >= size }
     }
 
     private static var limit: Int { 4 }
@@ -72,8 +74,12 @@ final class OfferedBackups<Machine: StateMachine>: Job {
             _ = offers.withLock { $0.removeValue(forKey: id.number) }
             throw error as? RaftError ?? RaftError(.snapshotFailed, "\(error)")
         }
-        offers.withLock { $0[id.number]?.bytesRead += UInt64(bytes.count) }
-        if offer.size - offset <= UInt64(bytes.count) { raft.timedQueue.schedule(self, at: raft.now) }
+        let isFinished = offers.withLock { offers in
+            offers[id.number]?.bytesRead += UInt64(bytes.count)
+            if offer.size - offset <= UInt64(bytes.count) { offers[id.number]?.isEndRead = true }
+            return offers[id.number]?.isFinished == true
+        }
+        if isFinished { raft.timedQueue.schedule(self, at: raft.now) }
         return bytes
     }
 
