@@ -1,7 +1,7 @@
 /// The steps of an applier that depend on where the state is kept: ``MemoryState`` or ``StoredState``.
 ///
-/// Only the applier's queue calls it, and never for a command that succeeds: that path cannot afford a call through a
-/// protocol.
+/// Only the applier's queue calls it. A command that succeeds in memory does not use it: that path cannot afford a call
+/// through a protocol.
 protocol StateKind: AnyObject, Sendable {
     // MARK: Commits
 
