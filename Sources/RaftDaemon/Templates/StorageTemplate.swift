@@ -41,9 +41,7 @@ extension PackageTemplate {
                         if batches.contains(where: { $0.purgeThrough != nil }) { removePurgedEntries() }
                     }
 
-                    public func entries(
-                        in range: Range<LogIndex>, maxBytes: Int
-                    ) throws -> EntryBatch {
+                    public func entries(in range: Range<LogIndex>, maxBytes: Int) throws -> EntryBatch {
                         try log.entries(in: range, maxBytes: maxBytes)
                     }
 
