@@ -26,8 +26,8 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
 
     /// Returns the results of `body`, which gets the state now and after each batch of commands. Nil is left out.
     ///
-    /// The closure runs between two batches, which wait for it, so it must be fast and must not call the node. In
-    /// return, a nil result wakes no other thread and keeps no copy of the state. The closure runs only while the
+    /// The closure must be fast and must not call the node, because for a state in memory the next batch waits for it.
+    /// In return, a nil result wakes no other thread and keeps no copy of the state. The closure runs only while the
     /// reader waits for a result; ``RaftStream/requestProgress()`` has it run again. An error ends the stream with a
     /// refusal.
     /// - Parameter guarantee: how fresh the first state must be.

@@ -111,8 +111,8 @@ struct ClusterHistory {
         sample.writes = rate(growth(before.status.commitIndex.rawValue, after.status.commitIndex.rawValue))
         guard before.status.term == after.status.term else { return sample }
         var times = RaftHistogram.durations
-        for (bound, counts) in zip(times.bounds + [.max], zip(before.commitTimes, after.commitTimes)) {
-            times.record(bound, times: growth(counts.0, counts.1))
+        for (bound, (earlier, later)) in zip(times.bounds + [.max], zip(before.commitTimes, after.commitTimes)) {
+            times.record(bound, times: growth(earlier, later))
         }
         if let median = times.quantile(0.5), let tail = times.quantile(0.99) {
             sample.commitMicroseconds = (UInt64(median / 1000), UInt64(tail / 1000))
