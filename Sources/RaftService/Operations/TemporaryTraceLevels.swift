@@ -8,8 +8,13 @@ import Synchronization
 /// Sets the trace levels that clients ask for, and takes more detailed ones back after some time, because a forgotten
 /// one would flood the log. Any thread may use this object.
 final class TemporaryTraceLevels: Sendable {
-    /// The levels before clients changed them, and the timer that restores them.
-    private typealias Former = (levels: [(module: String, level: TraceLevel)], end: Scheduled<Void>)
+    private struct Former {
+        /// The levels before clients changed them.
+        var levels: [(module: String, level: TraceLevel)]
+        /// The number of changes since then. A timer that was cancelled too late has an older number.
+        var changes: Int
+        var timer: Scheduled<Void>
+    }
 
     private let tracer: RaftTracer
     private let eventLoop: any EventLoop
@@ -25,7 +30,14 @@ final class TemporaryTraceLevels: Sendable {
     /// Changes the levels as `call` says, and returns them.
     func set(_ call: SetTraceLevel) throws(RaftError) -> TraceLevels {
         guard let level = call.level else { return TraceLevels(of: tracer) }
-        let module = call.module ?? ""
+        try former.withLock { former throws(RaftError) in try set(level, of: call.module ?? "", keeping: &former) }
+        return TraceLevels(of: tracer)
+    }
+
+    /// Keeps the current levels: they will not return to the former ones.
+    func keep() { former.withLock { $0.take() }?.timer.cancel() }
+
+    private func set(_ level: TraceLevel, of module: String, keeping former: inout Former?) throws(RaftError) {
         let before = tracer.levels
         if module.isEmpty {
             tracer.setLevel(level)
@@ -37,20 +49,22 @@ final class TemporaryTraceLevels: Sendable {
             .levelChanged,
             "\(module.isEmpty ? "all modules record" : "module \(module) records") \(level) and above now",
             fields: [.level(level), .module(module)])
-        let end: Scheduled<Void> = eventLoop.scheduleTask(in: timeout.timeAmount) { [weak self] in self?.restore() }
-        former.withLock { former in
-            former?.end.cancel()
-            former = (former?.levels ?? before, end)
+        let changes = (former?.changes ?? 0) + 1
+        let timer: Scheduled<Void> = eventLoop.scheduleTask(in: timeout.timeAmount) { [weak self] in
+            self?.expire(after: changes)
         }
-        return TraceLevels(of: tracer)
+        former?.timer.cancel()
+        former = Former(levels: former?.levels ?? before, changes: changes, timer: timer)
     }
 
-    /// Keeps the current levels: they will not return to the former ones.
-    func keep() { former.withLock { $0.take() }?.end.cancel() }
+    private func expire(after changes: Int) {
+        former.withLock { former in
+            if former?.changes == changes, let levels = former.take()?.levels { restore(levels) }
+        }
+    }
 
-    private func restore() {
+    private func restore(_ levels: [(module: String, level: TraceLevel)]) {
         let present = Dictionary(uniqueKeysWithValues: tracer.levels.map { ($0.module, $0.level) })
-        let levels = former.withLock { $0.take() }?.levels ?? []
         for (module, level) in levels where present[module, default: level] < level {
             tracer.setLevel(level, of: module)
             tracer.notice(
