@@ -5,13 +5,13 @@ import RaftCore
 /// Rows are written as they lie in memory, mostly a page at a time. Writing and restoring need no memory beyond the
 /// state itself. Equal states have equal bytes on every node.
 ///
-/// ## Format, version 3
+/// ## Format, version 4
 ///
 /// Numbers are little-endian, and have 8 bytes unless the table says otherwise. Times are in nanoseconds.
 ///
 /// | part | |
 /// |---|---|
-/// | version | 1 byte: `03` |
+/// | version | 1 byte: `04` |
 /// | flags | 1 byte: 1 renew leases, 2 sweep due, 4 restarted, 8 gateways |
 /// | limits | size, age of the history, size of the history |
 /// | sweep | its time, if one is due |
@@ -37,7 +37,7 @@ struct KeyValueSnapshot: SnapshotView {
 
     let machine: KeyValueMachine
 
-    static var version: UInt8 { 3 }
+    static var version: UInt8 { 4 }
 
     // MARK: Writing
 
