@@ -36,6 +36,7 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
     deinit { close(number) }
 
     /// Makes a system call, and repeats it if a signal interrupts it.
+    @inline(__always)
     private static func call<Result: SignedInteger>(
         _ action: String, _ path: String, body: () -> Result
     ) throws(Failure) -> Result {

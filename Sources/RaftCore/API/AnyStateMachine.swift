@@ -101,7 +101,9 @@ extension StateMachine {
 
     /// The next timer with its encoded command. One that cannot be encoded is empty, and is refused when it is due.
     fileprivate var encodedTimer: CommandTimer<[UInt8]>? {
-        nextTimer.map { CommandTimer(at: $0.deadline, (try? Self.encoded($0.command)) ?? []) }
+        // A closure for `map` would look up the types again, for each batch.
+        guard let timer = nextTimer else { return nil }
+        return CommandTimer(at: timer.deadline, (try? Self.encoded(timer.command)) ?? [])
     }
 
     /// Applies an encoded command and returns its encoded output.
