@@ -1,11 +1,11 @@
 import Glibc
 import RaftCore
 import RaftMembership
-import RaftNetwork
 import RaftTracing
 import TestHelpers
 import Testing
 
+@testable import RaftNetwork
 @testable import RaftTransportUnix
 
 @Suite("Listening on addresses")

@@ -16,7 +16,7 @@ final class Recorder: TransportReceiver {
         var present: Set<NodeID> = []
         var future: [NodeID] = []
         var processRun = ProcessRun.unknown
-        var refusals: [NodeID: String] = [:]
+        var refusedNodes: [NodeID: String] = [:]
         var greeted: [ProcessRun] = []
         var refusals: [String] = []
         var dialled: [String?] = []
@@ -42,7 +42,7 @@ final class Recorder: TransportReceiver {
     var dialled: [String?] { state.withLock { $0.dialled } }
 
     func set(processRun: ProcessRun) { state.withLock { $0.processRun = processRun } }
-    func refuse(_ id: NodeID, _ reason: String) { state.withLock { $0.refusals[id] = reason } }
+    func refuse(_ id: NodeID, _ reason: String) { state.withLock { $0.refusedNodes[id] = reason } }
 
     func received(_ envelopes: [Envelope]) {
         state.withLock { $0.envelopes += envelopes }
@@ -79,7 +79,7 @@ final class Recorder: TransportReceiver {
     func refusal(of member: Member, processRun: ProcessRun) -> String? {
         state.withLock { state in
             state.greeted.append(processRun)
-            return state.refusals[member.id]
+            return state.refusedNodes[member.id]
         }
     }
 
