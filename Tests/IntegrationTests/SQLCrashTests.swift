@@ -183,7 +183,9 @@ private struct Load: Sendable {
             return .success(try await session.machine(SQLiteMachine.self).execute(batch))
         } catch {
             guard let refusal = error.refusal(as: SQLError.self) else { throw error }
-            return .failure(Refusal(message: refusal.message))
+            // Plain SQLite does not give this advice.
+            let advice = "; if that is a text, write it in single quotes"
+            return .failure(Refusal(message: refusal.message.replacing(advice, with: "")))
         }
     }
 }

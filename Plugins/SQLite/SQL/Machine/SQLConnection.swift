@@ -571,7 +571,9 @@ final class SQLConnection: DatabaseConnection, @unchecked Sendable {
             return StorageError(.misuse, "this SQLite lacks the module \(module): use one that is built with it")
         }
         let reason = rules.reason(behind: failure.description, droppedModules: droppedModules)
-        let mayBeText = call.findings.changesSchema && failure.description.hasPrefix("no such column")
+        // SQLite quotes the name if only a column can stand there, or if it gives this advice itself.
+        let isUnquoted = failure.description.hasPrefix("no such column") && !failure.description.contains("\"")
+        let mayBeText = call.findings.changesSchema && isUnquoted
         let advice = mayBeText ? "; if that is a text, write it in single quotes" : ""
         return reason.map { SQLError(.notAllowed, $0) } ?? SQLError(.invalid, failure.description + advice)
     }
