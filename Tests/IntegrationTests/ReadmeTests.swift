@@ -29,9 +29,7 @@ struct ReadmeTests {
     @Test("Its examples are compiled, and have at most 20 lines", arguments: ["Counter", "Notes"])
     func example(name: String) throws {
         var example = try text(of: "Examples/\(name)/main.swift")
-        if let part = example.firstMatch(of: #/(?s)^#if \w+\n    (.*?)#else/#) {
-            example = part.1.replacingOccurrences(of: "\n    ", with: "\n")
-        }
+        if let part = example.firstMatch(of: #/(?s)^#if \w+\n(.*?)#else/#) { example = String(part.1) }
         #expect(try text(of: "README.md").contains("```swift\n\(example)```"))
         #expect(example.split(separator: "\n").count <= 20)
     }

@@ -37,7 +37,7 @@ struct KeyValueSnapshotTests {
 
     @Test("A snapshot of a newer release is reported as such (L13)")
     mutating func newer() throws {
-        let bytes = try [4] + store.snapshotBytes().dropFirst()
+        let bytes = try [5] + store.snapshotBytes().dropFirst()
         #expect(#expect(throws: StorageError.self) { try store.reload(from: bytes) }?.code == .tooNew)
         #expect(store.machine.count == 0)
     }
