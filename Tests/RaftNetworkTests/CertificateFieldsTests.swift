@@ -74,7 +74,7 @@ struct CertificateFieldsTests {
     @Test("A certificate can name a negative serial number of its issuer")
     func negativeSerial() throws {
         // The issuer is the DNS name “a”, and its serial number is -1.
-        let certificate = try authority(with: "authorityKeyIdentifier = DER:30:08:A1:03:82:01:61:82:01:FF")
+        let certificate = try authority(with: "authorityKeyIdentifier = DER:30:08:a1:03:82:01:61:82:01:ff")
         #expect(certificate.namesSerialOfIssuer && !certificate.isSelfSigned)
     }
 
