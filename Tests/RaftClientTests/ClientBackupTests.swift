@@ -92,10 +92,11 @@ struct ClientBackupTests {
         await client.close()
     }
 
-    @Test("If the node stops during the backup, raftctl starts again with another node (Q1)")
-    func goneAway() async throws {
-        let first = try await FakeNode.start { request, _ in
-            if case .call = request.kind { .answer(.reply(Samples.backup)) } else { .goodbye }
+    @Test("If the node stops during the backup, raftctl starts again with another node (Q1)", arguments: [true, false])
+    func goneAway(hasOffered: Bool) async throws {
+        let first = try await FakeNode.start { request, number in
+            guard hasOffered else { return number == 0 ? .hangUp : .goodbye }
+            return if case .call = request.kind { .answer(.reply(Samples.backup)) } else { .goodbye }
         }
         let second = try await FakeNode.start { request, _ in
             switch request.kind {

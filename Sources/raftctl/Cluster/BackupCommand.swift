@@ -91,7 +91,9 @@ struct BackupCommand: AsyncParsableCommand {
                 let again: [RaftError.Code] = [
                     .connectionLost, .unreachable, .timedOut, .stopped, .snapshotFailed,
                 ]
-                guard attempt < 3, writer.hasBegun, again.contains(error.code) else {
+                // Before the first byte, the client has already tried every member until its timeout.
+                let isInterrupted = writer.hasBegun || error.code == .connectionLost
+                guard attempt < 3, isInterrupted, again.contains(error.code) else {
                     throw Failure(error, isChange: false)
                 }
             } catch let error as StorageError {
