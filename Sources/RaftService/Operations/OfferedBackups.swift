@@ -66,7 +66,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         }
         guard offset < offer.size, (1...BackupOffer.largestChunk).contains(count) else {
             let message = "cannot read \(count) bytes at offset \(offset) of a backup of \(offer.size) bytes at once"
-            throw RaftError(.refused, message)
+            throw RaftError(.refused, message, outcome: .rejected)
         }
         let bytes: [UInt8]
         do { bytes = try await offer.read(offset, count) } catch {
