@@ -23,14 +23,14 @@ struct PeerFrameSource: FrameSource {
     ///
     /// The message is found by trial, so that new kinds are attacked without a change here.
     private static func message(ofKind kind: UInt8, _ snapshot: [UInt8]) -> Message? {
+        // A message begins with the number of the group, the sender and the receiver.
+        var head = ByteWriter()
+        head.write(groupNumber)
+        let start = head.bytes + [UInt8](repeating: 0, count: 32) + [kind]
         for tail in [[], snapshot] {
             for count in 0...MessageCodec.maximumHeadBytes {
                 for fill in [0, 1] as [UInt8] {
-                    // The first 36 bytes are the group, the sender and the receiver.
-                    var bytes = [UInt8](repeating: 0, count: 36)
-                    bytes.append(kind)
-                    bytes += [UInt8](repeating: fill, count: count)
-                    bytes += tail
+                    let bytes = start + [UInt8](repeating: fill, count: count) + tail
                     let envelope = try? bytes.withUnsafeBytes { try MessageCodec.decode($0) }
                     if let envelope { return envelope.message }
                 }
