@@ -119,14 +119,12 @@ struct ModelCheckerTests {
     @Test("Every mutation of a safety rule has a check that must detect it")
     func catalogue() {
         for rule in Mutation.allCases where rule.isSafety {
+            let check = MutationCatalogue.modules[rule] ?? ""
+            // These tests of LMDB check the files that a failure leaves, as the conformance suite does.
+            let checksFiles = ["RaftStorageLMDBTests.WriteAheadLogTests", "RaftStorageLMDBTests.SwitchTests"]
             #expect(
                 MutationCatalogue.simulated.contains(rule) || MutationCatalogue.modelled[rule] != nil
-                    // The tests of the write-ahead log check what a killed process leaves, as the conformance suite
-                    // does.
-                    || MutationCatalogue.modules[rule].map {
-                        $0.contains("conformance, ") || $0.hasSuffix("WriteAheadLogTests")
-                    }
-                        == true,
+                    || check.contains("conformance, ") || checksFiles.contains(check),
                 "\(rule) (\(rule.rule))")
         }
         for rule in Mutation.allCases {
