@@ -105,7 +105,9 @@ final class ToyStorage: CompleteStorage {
     }
 
     /// Whether damage is thrown only when entries are read, and not at the start.
-    private var tellsDamageWhenRead: Bool { fault == .damageToldWhenRead || fault == .damageToldWhenReadAfterFailure }
+    private var tellsDamageWhenRead: Bool {
+        fault == .damageToldWhenRead || access(directory + "/failed", F_OK) == 0
+    }
 
     /// Keeps everything but snapshots in memory.
     private func remember(_ batches: [StorageBatch]) throws {
@@ -139,6 +141,7 @@ final class ToyStorage: CompleteStorage {
             if refusal == nil { try applyBatches(batches) }
         } catch let error as StorageError where error.code == .full || error.code == .io {
             if fault == .failureSwallowed { return }
+            if fault == .damageToldWhenReadAfterFailure { _ = try? ToyFile(directory + "/failed") }
             // After a write that failed halfway the storage is not merely full any more.
             failure.withLock { $0 = StorageError(.io, error.message) }
             throw fault == .fullToldAsBroken ? StorageError(.io, error.message) : error
