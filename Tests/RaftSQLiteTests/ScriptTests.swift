@@ -51,6 +51,18 @@ struct ScriptTests {
         #expect(try bench.rows("SELECT author FROM book") == [])
     }
 
+    @Test("Only the drop of a parent turns foreign keys off, however its name is written")
+    func dropOfOtherTable() throws {
+        let bench = try Self.library()
+        try bench.execute("CREATE TABLE other (a); DROP TABLE other; DELETE FROM author WHERE id = 1")
+        #expect(try bench.rows("SELECT author FROM book") == [[2]])
+
+        try bench.execute(
+            "CREATE TABLE Shelf (id PRIMARY KEY); CREATE TABLE slot (shelf REFERENCES [SHELF] ON DELETE CASCADE)",
+            "INSERT INTO shelf VALUES (1); INSERT INTO slot VALUES (1)")
+        #expect(try bench.reason("DROP TABLE shelf").contains("foreign keys were off"))
+    }
+
     @Test("An old violation may stay, also with another row id, but does not excuse a new one")
     func oldViolations() throws {
         let bench = try Bench(

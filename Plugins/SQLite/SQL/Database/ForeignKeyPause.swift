@@ -57,11 +57,7 @@ struct ForeignKeyViolation: Hashable, CustomStringConvertible {
 
     /// Passes each violation to `body`, until that returns false. The order is the same on every member.
     static func forEach(on connection: RawConnection, _ body: (Self) -> Bool) throws {
-        let children = """
-            SELECT name FROM sqlite_master
-            WHERE type = 'table' AND rootpage > 0 AND instr(lower(sql), 'references') ORDER BY name
-            """
-        for table in try connection.texts(children) {
+        for table in try connection.childTables() {
             let rows: RawStatement
             do {
                 rows = try RawStatement("PRAGMA main.foreign_key_check(\(table.asSQLName))", on: connection.handle)
@@ -94,6 +90,28 @@ struct ForeignKeyViolation: Hashable, CustomStringConvertible {
         let values = columns.map { "substr(\($0.asSQLName), 1, 64)" }.joined(separator: " || ', ' || ")
         return try RawStatement(
             "SELECT \(values) FROM main.\(table.asSQLName) WHERE \(rowID) = ?1", on: connection.handle)
+    }
+}
+
+extension RawConnection {
+    /// Returns whether a foreign key refers to a table.
+    func isParent(_ table: String) throws -> Bool {
+        for child in try childTables() {
+            let keys = try RawStatement("PRAGMA main.foreign_key_list(\(child.asSQLName))", on: handle)
+            while try keys.step() {
+                if sqlite3_stricmp(keys.text(at: 2), table) == 0 { return true }
+            }
+        }
+        return false
+    }
+
+    /// Returns the tables that may have a foreign key, in the same order on every member.
+    fileprivate func childTables() throws -> [String] {
+        try texts(
+            """
+            SELECT name FROM sqlite_master
+            WHERE type = 'table' AND rootpage > 0 AND instr(lower(sql), 'references') ORDER BY name
+            """)
     }
 }
 #endif

@@ -40,8 +40,9 @@ struct Frame {
     /// Scripts without the pragma are made for SQLite's default, which is off. That matters to a rebuild, whose
     /// `DROP TABLE` would delete the child rows, and to a dump, which may fill a child before its parent.
     mutating func pauseForeignKeys(before next: StatementRules.Findings, on connection: RawConnection) throws {
+        guard pause == nil, !hasPragma else { return }
         let definesTable = next.createdTable != nil || next.alteredTable != nil
-        guard pause == nil, !hasPragma, next.dropsTable || isOpen && definesTable else { return }
+        guard try isOpen && definesTable || next.droppedTable.map(connection.isParent) == true else { return }
         pause = try ForeignKeyPause(on: connection)
     }
 
@@ -58,7 +59,7 @@ struct Frame {
         guard let pause = pause.take() else { return }
         pause.end()
         guard let reason = try pause.firstNewViolation() else { return }
-        let cause = "foreign keys were off, as they are after DROP TABLE, and after BEGIN and CREATE or ALTER TABLE"
+        let cause = "foreign keys were off, as after DROP TABLE of a parent, and after BEGIN and CREATE or ALTER TABLE"
         throw SQLError(.constraint, hasPragma ? reason : "\(reason); \(cause)")
     }
 

@@ -86,7 +86,7 @@ struct StatementRules {
         var alteredTable: String?
         var changesViewOrTrigger = false
         var createdTable: String?
-        var dropsTable = false
+        var droppedTable: String?
         var createsVirtualTable = false
         /// The virtual tables whose column with their own name the statement names.
         var hiddenColumns: Set<String> = []
@@ -149,7 +149,7 @@ struct StatementRules {
             SQLITE_DROP_INDEX, SQLITE_DROP_TRIGGER, SQLITE_DROP_VIEW, SQLITE_ALTER_TABLE, SQLITE_REINDEX,
             SQLITE_DROP_VTABLE:
             found.changesSchema = true
-            if action.code == SQLITE_DROP_TABLE { found.dropsTable = true }
+            if action.code == SQLITE_DROP_TABLE { found.droppedTable = names.first }
             if action.code == SQLITE_ALTER_TABLE { found.alteredTable = names.second }
             if [SQLITE_CREATE_VIEW, SQLITE_CREATE_TRIGGER, SQLITE_ALTER_TABLE].contains(action.code) {
                 found.changesViewOrTrigger = true
