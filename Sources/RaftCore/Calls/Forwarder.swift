@@ -129,7 +129,8 @@ struct Forwarder {
         // Lost commands were counted when they were appended.
         observer.forwarded(waiting.count { $0.serial > max(sentThrough, lostThrough) })
         sentThrough = max(sentThrough, sent)
-        return Envelope(from: engine.member, to: leader, message: .forwardedCommands(message))
+        let trace = observer.trace(forwarding: waiting, to: leader)
+        return Envelope(from: engine.member, to: leader, message: .forwardedCommands(message), trace: trace)
     }
 
     // MARK: Errors

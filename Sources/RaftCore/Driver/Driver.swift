@@ -173,6 +173,7 @@ package final class Driver: Job, @unchecked Sendable {
     /// Passes a peer's message to the engine.
     private func receive(_ envelope: Envelope) {
         guard host.admits(envelope, &engine, at: now) else { return }
+        if case .forwardedCommands = envelope.message { return receiveCommands(envelope) }
         engine.receive(envelope, at: now)
         stepped(.received(envelope))
         guard observer.isWatchingSteps, let trace = envelope.trace, case .appendEntries(let request) = envelope.message
@@ -180,6 +181,17 @@ package final class Driver: Job, @unchecked Sendable {
         // First end the spans of entries that the new entries replace.
         execute()
         observer.appended(request, of: trace, engine)
+    }
+
+    /// Passes forwarded commands to the engine. Those that it appends are measured and traced like a leader's own.
+    @inline(never)
+    private func receiveCommands(_ envelope: Envelope) {
+        let before = engine.log.last.index
+        engine.receive(envelope, at: now)
+        stepped(.received(envelope))
+        let last = engine.log.last
+        guard last.index > before else { return }
+        observer.appendedForwarded(last.index - before, through: last, trace: envelope.trace, at: now)
     }
 
     func step(_ input: Input) {
@@ -256,7 +268,7 @@ package final class Driver: Job, @unchecked Sendable {
         calls.endOverdue(engine, at: now)
         while let envelope = calls.nextForwarded(engine) {
             // This node may lead by now. Its calls keep their session, because earlier copies may be on their way.
-            if envelope.to == engine.member { step(.received(envelope)) } else { send(envelope) }
+            if envelope.to == engine.member { receiveCommands(envelope) } else { send(envelope) }
         }
     }
 

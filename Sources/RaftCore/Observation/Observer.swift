@@ -131,6 +131,17 @@ package final class Observer: @unchecked Sendable {
     /// Records that commands were sent to the leader for the first time.
     func forwarded(_ count: Int) { counters.accepted &+= UInt64(count) }
 
+    /// Returns the trace context for a message that forwards these calls; nil if none of them is traced.
+    func trace(forwarding calls: [ForwardedCalls.Call], to leader: Member) -> TraceContext? {
+        spans?.forwards(calls.map(\.proposal), to: leader)
+    }
+
+    /// Records that this leader has appended `count` commands that a member has forwarded.
+    func appendedForwarded(_ count: Int, through last: LogID, trace: TraceContext?, at now: Instant) {
+        latencies.appended(through: last.index, count: count, at: now)
+        if let trace { spans?.appended(trace, at: last, count: count) }
+    }
+
     func willWrite(_ batches: [StorageBatch]) {
         if let probe { for batch in batches { probe.willPersist(batch) } }
         for position in batches.indices { counters.persisted(batches[position].entries) }

@@ -32,9 +32,8 @@ package struct SpanName: Hashable, Sendable {
 
     /// All spans that nodes and clients record, in the order in which a write causes them.
     package static let all: [SpanName] = [
-        .command, .call, .serve, .propose, .persist, .replicate, .commit, .apply, .read, .confirm, .answer, .election,
-        .vote,
-        .change, .snapshot, .sendSnapshot, .installSnapshot,
+        .command, .call, .serve, .propose, .forward, .persist, .replicate, .commit, .apply, .read, .confirm, .answer,
+        .election, .vote, .change, .snapshot, .sendSnapshot, .installSnapshot,
     ]
 
     package static let command = SpanName(
@@ -49,6 +48,9 @@ package struct SpanName: Hashable, Sendable {
     package static let propose = SpanName(
         "raft.propose", kind: .internal, fields: "outcome", isRequest: true,
         "A proposal in this process, from the call of `Raft.propose` to its outcome.")
+    package static let forward = SpanName(
+        "raft.forward", kind: .internal, fields: "peer count",
+        "The moment at which a node that does not lead sends a batch of commands to the leader.")
     package static let persist = SpanName(
         "raft.persist", kind: .internal, fields: "index count term",
         "A batch of entries on a node, from the log in memory until it is durable.")

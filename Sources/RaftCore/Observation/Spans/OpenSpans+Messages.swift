@@ -18,6 +18,17 @@ extension OpenSpans {
         }
     }
 
+    /// Returns the context for a message with forwarded commands. It has room for one, so a span joins their traces.
+    func forwards(_ proposals: [Proposal], to leader: Member) -> TraceContext? {
+        var traces: [TraceContext] = []
+        for trace in proposals.compactMap(\.trace) where traces.last != trace { traces.append(trace) }
+        guard let span = start(.forward, of: traces, [.peer(leader.id.rawValue), .count(proposals.count)]) else {
+            return nil
+        }
+        tracer.end(span)
+        return span.context
+    }
+
     private func replicates(_ request: AppendEntries, to peer: Member) -> TraceContext? {
         guard !entries.isEmpty, !request.entries.isEmpty else { return nil }
         let first = request.previous.index.next
@@ -44,7 +55,7 @@ extension OpenSpans {
         guard let trace = envelope.trace else { return }
         let fields: [TraceField] = [.peer(peer.rawValue), .message(envelope.message.name)]
         switch envelope.message {
-        case .appendEntries: break
+        case .appendEntries, .forwardedCommands: break
         case .voteRequest(let request):
             // The former request was not answered, because the node was fenced or its disk did not respond.
             for vote in votes where vote.candidate == peer { end(vote.span, "it was not answered") }

@@ -71,11 +71,11 @@ final class OpenSpans {
         begin(traces, through: last, count: proposals.count, term)
     }
 
-    /// Starts spans for an entry that the node created itself, for a call with this trace.
-    func appended(_ trace: TraceContext, at id: LogID) {
+    /// Starts spans for entries up to `id` that have no proposal here: a configuration, or forwarded commands.
+    func appended(_ trace: TraceContext, at id: LogID, count: Int = 1) {
         guard entries.count < Self.limit, entries.last.map({ $0.index < id.index }) ?? true else { return }
         entries.append(Entry(index: id.index, trace: trace))
-        begin([trace], through: id.index, count: 1, id.term)
+        begin([trace], through: id.index, count: count, id.term)
     }
 
     private func begin(_ traces: [TraceContext], through last: LogIndex, count: Int, _ term: Term) {

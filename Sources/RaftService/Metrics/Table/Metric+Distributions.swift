@@ -2,7 +2,7 @@
 extension Metric {
     static let proposeToCommit = Metric(
         "raft_propose_to_commit_seconds", .histogram, in: "seconds",
-        meaning: "Time of each proposal from append to commit")
+        meaning: "Time of each proposal from append to commit on the leader, also of a forwarded one")
     static let commitToApply = Metric(
         "raft_commit_to_apply_seconds", .histogram, in: "seconds",
         meaning: "Time of each entry from commit until the state machine has applied it")
