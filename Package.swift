@@ -103,14 +103,15 @@ let sources: [Target] = [
 
     // Plugins.
     plugin(
-        "RaftKeyValue", ["RaftCore", "RaftMembership", "RaftClient", "CPrefetch", lifecycle, logging],
+        "RaftKeyValue", core + ["RaftClient", "CPrefetch", lifecycle, logging],
         in: "Plugins/KeyValue", exclude: ["CPrefetch"]),
     .systemLibrary(name: "CPrefetch", path: "Plugins/KeyValue/CPrefetch"),
     plugin(
         "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
         in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
-    pluginPart("RaftSQLite", ["RaftCore", sqlite], in: "Plugins/SQLite/SQL"),
-    pluginPart("RaftGRDB", ["RaftCore", "RaftCoding", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
+    pluginPart("RaftSQLite", ["RaftCore", "RaftTracing", sqlite], in: "Plugins/SQLite/SQL"),
+    pluginPart(
+        "RaftGRDB", ["RaftCore", "RaftCoding", "RaftTracing", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
 
 /// The modules that are no product of their own. Users import the first two, which come with other products.

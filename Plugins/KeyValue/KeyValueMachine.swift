@@ -14,6 +14,8 @@ public struct KeyValueMachine: Sendable {
     var restartedAt: Int64 = 0
     /// The log's time of the entry that is applied, in nanoseconds.
     var now: Int64 = 0
+    /// The recorder of events; nil until a node has given its tracer.
+    var reporter: StoreReporter?
 
     /// The amount by which a restore raises the revision, at least.
     static var restoreStep: Revision { 1_000_000_000 }
@@ -174,6 +176,7 @@ public struct KeyValueMachine: Sendable {
             guard wanted > compactedRevision else { throw .compacted(wanted, at: compactedRevision) }
             try state.keys.check(readable: wanted)
             state.keys.compact(to: wanted)
+            reporter?.historyCompacted(to: wanted, reason: "request")
             retention.sweep(&state, steps: Retention.maximumSteps, at: now)
         case .grant(let id, let timeToLive): return try grant(id, timeToLive: timeToLive)
         case .revoke(let id):
@@ -186,6 +189,7 @@ public struct KeyValueMachine: Sendable {
         case .tick:
             // Before leases end, so that their revisions are not taken for old ones.
             retention.tick(&state, at: now)
+            reporter?.ticked(compactedRevision: state.keys.compactedRevision, at: now)
             endDueLeases()
         }
         return .done(revision: revision)
@@ -205,9 +209,20 @@ public struct KeyValueMachine: Sendable {
 
     private mutating func endDueLeases() {
         var work = 0
+        var named = 0
+        var others = (leases: 0, keys: 0)
         while work < Self.expiriesPerTick, let (deadline, id) = state.leases.earliest, deadline <= now {
-            work += 1 + state.revoke(id)
+            let keys = state.revoke(id)
+            work += 1 + keys
+            if named < StoreReporter.namedLeases {
+                named += 1
+                reporter?.leaseExpired(id, keys: keys, revision: revision)
+            } else {
+                others.leases += 1
+                others.keys += keys
+            }
         }
+        if others.leases > 0 { reporter?.moreLeasesExpired(others.leases, keys: others.keys, revision: revision) }
     }
 
     // MARK: Restoring

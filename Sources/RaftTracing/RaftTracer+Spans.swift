@@ -1,3 +1,5 @@
+import Tracing
+
 // Spans (see `SpanSource`). There are none if no level is compiled in.
 extension RaftTracer {
     /// Whether this tracer can record spans.
@@ -31,5 +33,57 @@ extension RaftTracer {
     package var currentTrace: TraceContext? {
         guard RaftTracer.isCompiledIn(.critical), let spans = core.spans else { return nil }
         return spans.current
+    }
+}
+
+// Spans of plugins.
+extension RaftTracer {
+    /// Runs `body` within a span, if the current task or command belongs to a trace that is recorded.
+    ///
+    /// It never starts a trace. If `body` throws, the span fails with the type of the error, because the error's text
+    /// may quote data of users. The trait `MaxTraceLevelNone` leaves only `body` in the program.
+    /// - Parameters:
+    ///   - name: A constant that starts with the name of the module or product, such as `shop.checkout`.
+    ///   - fields: The fields of the span. They are created only if it is recorded.
+    ///   - body: The work that the span covers.
+    @inlinable
+    public func withSpan<Value>(
+        _ name: String, fields: @autoclosure () -> [TraceField] = [], _ body: () throws -> Value
+    ) rethrows -> Value {
+        #if MaxTraceLevelNone
+        try body()
+        #else
+        try recordSpan(name, fields: fields, body)
+        #endif
+    }
+
+    @usableFromInline
+    func recordSpan<Value>(_ name: String, fields: () -> [TraceField], _ body: () throws -> Value) rethrows -> Value {
+        guard let parent = currentTrace,
+            let span = startSpan(SpanName(ofPlugin: name, kind: .internal), in: parent, fields())
+        else { return try body() }
+        do {
+            let value = try withTrace(span.context, body)
+            end(span)
+            return value
+        } catch {
+            let kind = "\(type(of: error))"
+            fail(span, because: kind, [TraceField("error.type", .string(kind))])
+            throw error
+        }
+    }
+
+    /// Makes `trace` the current one while `body` runs. Nil changes nothing.
+    package func withTrace<Value>(_ trace: TraceContext?, _ body: () throws -> Value) rethrows -> Value {
+        guard hasSpans, let trace, let spans = core.spans else { return try body() }
+        return try ServiceContext.$current.withValue(spans.context(trace), operation: body)
+    }
+
+    /// Makes `trace` that of the current task while `body` runs.
+    package func withTraceOfTask<Value: Sendable>(
+        _ trace: TraceContext, _ body: @Sendable () async throws -> Value
+    ) async rethrows -> Value {
+        guard hasSpans, let spans = core.spans else { return try await body() }
+        return try await ServiceContext.$current.withValue(spans.context(trace)) { try await body() }
     }
 }

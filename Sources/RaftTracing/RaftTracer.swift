@@ -74,6 +74,9 @@ public struct RaftTracer: Sendable {
             core, scope: core.scope(module, level: scope.level.load(ordering: .relaxed)), context: context)
     }
 
+    /// A tracer with the spans of this one, which records no events.
+    package var withoutEvents: RaftTracer { RaftTracer(core, scope: RaftTracer.silent.scope, context: context) }
+
     /// Returns whether the sink or the flight recorder receives events of this level.
     @inlinable
     public func isEnabled(_ level: TraceLevel) -> Bool {

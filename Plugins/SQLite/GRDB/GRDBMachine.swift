@@ -5,6 +5,7 @@ import GRDBSQLite
 import RaftCoding
 public import RaftCore
 @_spi(GRDBMachine) import RaftSQLite
+public import RaftTracing
 import Synchronization
 
 /// The stored state machine that runs a ``GRDBApplication`` on a database file.
@@ -17,8 +18,8 @@ import Synchronization
 ///
 /// Only the node calls its methods.
 ///
-/// `@unchecked Sendable`: reads and `problems` use only constants. All other calls come one at a time, as
-/// `StoredStateMachine` says.
+/// `@unchecked Sendable`: reads and `problems` use only constants, and the tracer, which is set before them. All other
+/// calls come one at a time, as `StoredStateMachine` says.
 public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, StateImporter, @unchecked Sendable {
     public typealias Command = Machine.Command
     public typealias Output = Machine.Output
@@ -38,6 +39,9 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     private var failure: (any Error)?
     /// Whether a migration has run without foreign keys since the last commit.
     private var mayHaveViolations = false
+    /// The duration of each migration since the last commit, by version. It is reported only if it is committed.
+    private var migrations: [Int: Duration] = [:]
+    private var tracer = RaftTracer.silent
     private let foreignKeys: ForeignKeyWatch
     /// The reason why `usableVersion` is not the latest one.
     private let blockedUpgrade = Mutex<StateMachineProblem?>(nil)
@@ -78,6 +82,12 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
 
     public func apply(_ command: Command) throws -> Output {
         guard let entry else { throw StorageError(.misuse, "call advance(to:) before apply(_:)") }
+        return try tracer.withSpan("sql.command", fields: [.sqlite, .index(entry.index.rawValue)]) {
+            try run(command, at: entry)
+        }
+    }
+
+    private func run(_ command: Command, at entry: EntryPosition) throws -> Output {
         try migrate(to: entry.version)
         do {
             return try database.runCommand(
@@ -118,12 +128,14 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
         let timer = try readTimer()
         try database.commit(changes)
         nextTimer = timer
+        if !migrations.isEmpty { reportMigrations() }
         if mayHaveViolations { foreignKeys.suspect() }
         mayHaveViolations = false
     }
 
     public func rollback() {
         database.rollback()
+        migrations = [:]
         entry = nil
         migratedVersion = nil
         failure = nil
@@ -152,6 +164,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     private func migrate(to version: Int) throws {
         while case let next = try presentVersion() + 1, next <= version {
             let checksForeignKeys = Machine.checksForeignKeys(inMigrationTo: next)
+            let start = ContinuousClock.now
             do {
                 try database.runSetup(step: next, checksForeignKeys: checksForeignKeys) { connection in
                     try connection.use { db in
@@ -163,7 +176,19 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
                 throw StepFailed(description: "the migration to version \(next) failed: \(error)")
             }
             migratedVersion = next
+            migrations[next] = start.duration(to: .now)
             if !checksForeignKeys { mayHaveViolations = true }
+        }
+    }
+
+    private func reportMigrations() {
+        for (version, duration) in exchange(&migrations, with: [:]).sorted(by: { $0.key < $1.key }) {
+            tracer.notice(
+                .schemaMigrated, "migrated the database to version \(version)",
+                fields: [
+                    TraceField("raft.version", .int(Int64(version))),
+                    TraceField("raft.nanoseconds", .uint(UInt64(clamping: duration.attoseconds / 1_000_000_000))),
+                ])
         }
     }
 
@@ -219,7 +244,10 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
 
     // MARK: Reads
 
-    public func withReader<Value>(_ body: (Database) throws -> Value) throws -> Value { try database.read(body) }
+    public func withReader<Value>(_ body: (Database) throws -> Value) throws -> Value {
+        try tracer.withSpan("sql.query", fields: [.sqlite]) { try database.read(body) }
+    }
+
     public func answer(_ query: Query) throws -> Answer { try withReader { try machine.answer(query, in: $0) } }
 
     // MARK: Files
@@ -284,6 +312,24 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
             let output = try BinaryCoder.decode(type, from: bytes) as? Output
         else { throw CommandRefused("a \(Output.self) is not Codable") }
         return output
+    }
+}
+
+extension GRDBMachine: TracedStateMachine {
+    /// Records migrations, and a span for each traced command and read, with this tracer.
+    public func useTracer(_ tracer: RaftTracer) { self.tracer = tracer }
+}
+
+extension TraceField {
+    fileprivate static var sqlite: TraceField { TraceField("db.system.name", .string("sqlite")) }
+}
+
+extension EventKind {
+    fileprivate static var schemaMigrated: EventKind {
+        EventKind(
+            "sql.schema.migrated", id: "6e040e712092429e9cbc0bd635317adf", level: .notice,
+            fields: "version nanoseconds",
+            "This node has committed a migration of its database. Commands have waited for it.")
     }
 }
 

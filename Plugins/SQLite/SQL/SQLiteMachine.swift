@@ -1,6 +1,7 @@
 #if SQLite
 import GRDBSQLite
 public import RaftCore
+public import RaftTracing
 
 /// The state machine `sql`: an SQLite database that runs the statements of clients.
 ///
@@ -13,7 +14,8 @@ public import RaftCore
 /// A statement that could differ between members is made the same, or refused with an ``SQLError``. Only the node
 /// calls the methods of this class. <doc:/RaftSQLite/ReplicatedSQL> is the guide.
 ///
-/// `@unchecked Sendable`: reads use only constants. The node makes all other calls one at a time.
+/// `@unchecked Sendable`: reads use only constants, and the tracer, which is set before them. The node makes all other
+/// calls one at a time.
 public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked Sendable {
     /// The settings of one member. Except for ``refusedEntries``, they do not change what a command does.
     public struct Options: Sendable {
@@ -38,14 +40,18 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
     /// One commit of the database, for several queries that depend on each other. Valid only during its read.
     public struct Reader {
         fileprivate let connection: SQLConnection
+        fileprivate let tracer: RaftTracer
 
         /// Runs statements that only read.
         /// - Throws: ``SQLError``; another error if this member's disk fails.
-        public func query(_ statements: [SQLStatement]) throws -> [SQLResult] { try connection.run(statements) }
+        public func query(_ statements: [SQLStatement]) throws -> [SQLResult] {
+            try tracer.withSpan("sql.query", fields: statements.spanFields) { try connection.run(statements) }
+        }
     }
 
     private let database: ReplicatedDatabase<SQLConnection>
     private let options: Options
+    private var tracer = RaftTracer.silent
     private var index = LogIndex.zero
     /// The last command that lacked memory, and how often it did.
     private var attempts = (index: LogIndex.zero, count: 0)
@@ -86,8 +92,11 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
             throw CommandRefused(SQLError(.notAllowed, "an operator has refused this entry of the log"))
         }
         do {
-            return try database.runCommand(at: index, wallClock: .milliseconds(command.time)) {
-                try $0.execute(command.statements)
+            return try tracer.withSpan("sql.command", fields: command.statements.spanFields + [.index(index.rawValue)])
+            {
+                try database.runCommand(at: index, wallClock: .milliseconds(command.time)) {
+                    try $0.execute(command.statements)
+                }
             }
         } catch let error as StorageError where error.message == SQLConnection.noMemoryForCommand.message {
             throw errorAfterLackOfMemory(error)
@@ -115,7 +124,7 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
     // MARK: Queries
 
     public func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {
-        try database.read { try body(Reader(connection: $0)) }
+        try database.read { try body(Reader(connection: $0, tracer: tracer)) }
     }
 
     /// Runs statements that only read, and returns a result for each.
@@ -180,6 +189,20 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
     }
     public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) throws -> [SQLResult] {
         try decodeOutput(bytes)
+    }
+}
+
+extension SQLiteMachine: TracedStateMachine {
+    /// Records a span for each traced command and query with this tracer.
+    public func useTracer(_ tracer: RaftTracer) { self.tracer = tracer }
+}
+
+extension [SQLStatement] {
+    /// The fields of a span, by OpenTelemetry's conventions for databases. They have no values.
+    fileprivate var spanFields: [TraceField] {
+        let text = prefix(4).map { StatementOutline.withoutValues($0.sql, atMost: 500) }.joined(separator: "; ")
+        let fields = [TraceField("db.system.name", .string("sqlite")), TraceField("db.query.text", .string(text))]
+        return count > 1 ? fields + [TraceField("db.operation.batch.size", .int(Int64(count)))] : fields
     }
 }
 #endif

@@ -188,7 +188,7 @@ public final class RaftClient: Sendable {
     private func end(_ span: OpenSpan, _ result: Result<ClientResponse, RaftError>) {
         switch result {
         case .success: tracer.end(span, [.outcome("done")])
-        case .failure(let error): tracer.fail(span, because: error.message, [.outcome("\(error.outcome)")])
+        case .failure(let error): tracer.fail(span, because: error.reasonForSpan, [.outcome("\(error.outcome)")])
         }
     }
 

@@ -1,3 +1,5 @@
+public import RaftTracing
+
 /// A state machine of any type whose commands and outputs are bytes. Daemons use it for the state machine that their
 /// settings name.
 public struct AnyStateMachine: StreamingStateMachine, MachineWrapper {
@@ -65,6 +67,10 @@ public struct AnyStateMachine: StreamingStateMachine, MachineWrapper {
     public static func decodeQuery(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
     public static func encodeAnswer(_ answer: [UInt8], into bytes: inout [UInt8]) { bytes.append(whole: answer) }
     public static func decodeAnswer(_ bytes: UnsafeRawBufferPointer) -> [UInt8] { [UInt8](bytes) }
+}
+
+extension AnyStateMachine: TracedStateMachine {
+    public mutating func useTracer(_ tracer: RaftTracer) { machine.offerTracer(tracer) }
 }
 
 /// The streams of a wrapped state machine, with encoded cursors and answers.

@@ -90,7 +90,7 @@ extension Raft: Replicated {
         payloads.reserveCapacity(commands.count)
         for position in commands.indices { payloads.append(try encode(commands[position])) }
         func failure(_ outcomes: [Result<Machine.Output, RaftError>]) -> String? {
-            for case .failure(let error) in outcomes { return "\(error)" }
+            for case .failure(let error) in outcomes { return error.reasonForSpan }
             return nil
         }
         return try await traced(.propose, failure: failure) { trace throws(RaftError) in

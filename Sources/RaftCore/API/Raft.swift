@@ -246,7 +246,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
             }
             return value
         } catch {
-            tracer.fail(span, because: "\(error)", [.outcome("\(error.outcome)")])
+            tracer.fail(span, because: error.reasonForSpan, [.outcome("\(error.outcome)")])
             throw error
         }
     }

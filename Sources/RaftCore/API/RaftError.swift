@@ -183,3 +183,8 @@ public struct LeaderHint: Hashable, Codable, Sendable {
         self.clientAddresses = clientAddresses
     }
 }
+
+extension RaftError {
+    /// The reason why a span has failed. The text of a refusal is left out, because it may quote data of users.
+    package var reasonForSpan: String { code == .refused ? "the request was refused" : message }
+}

@@ -1,4 +1,5 @@
 import RaftMembership
+import RaftTracing
 
 /// The error that halts a state machine before a command. Unlike a refusal, it is not an outcome of the command (rule
 /// C7).
@@ -99,6 +100,9 @@ extension Applier {
 
     /// Applies a command to the state machine. `call` is nil if the command does not belong to a session.
     func execute(_ position: Int, of batch: EntryBatch, _ proposal: Proposal?, of call: CommandInSession?) throws {
+        if RaftTracer.isCompiledIn(.critical), state.tracesCommands {
+            return try executeTraced(position, of: batch, proposal, of: call)
+        }
         let index = batch.firstIndex + position
         do {
             // The closure does not return the output. Otherwise all functions below would be generic over its type,

@@ -43,6 +43,7 @@ extension Applier {
     /// Goes on with the restored state.
     func install(_ restoration: Restoration) {
         state.replicated = stateKind.install(restoration, in: &machine)
+        if stored == nil { handOutTracer() }
         refusals.forget(through: state.applied)
         do { try stateKind.syncIfThereIsRoom() } catch { return stop(with: .notSynced(error)) }
         gauge.show(state.sessions)

@@ -104,7 +104,8 @@ extension Applier {
     @inline(never)
     private func substitute(for serial: UInt64, of run: MemberRun) -> Proposal? {
         guard run == forwarded.run else { return nil }
-        return CallbackProposal<Output>(payload: []) { [forwarded] result in
+        let trace = state.tracesCommands ? forwarded.proposal(serial)?.trace : nil
+        return CallbackProposal<Output>(payload: [], trace: trace) { [forwarded] result in
             guard let proposal = forwarded.removeProposal(serial, of: run) else { return }
             switch result {
             case .success(let (output, index)): (proposal as? TypedProposal<Output>)?.succeed(output, at: index)

@@ -84,6 +84,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         state = ApplierState(applied: applied, context.options)
         self.machine = machine
         state.ownLibrary = release.library
+        if stored == nil { state.repeatsThrough = context.lastAtStart }
+        handOutTracer()
     }
 
     // MARK: Requests

@@ -1,3 +1,4 @@
+import RaftMembership
 import RaftTracing
 
 /// The surroundings of an applier: its queue, its log, and its way back to the driver.
@@ -12,6 +13,8 @@ struct ApplierContext {
     /// purpose.
     var clock: @Sendable () -> UInt64 = { 0 }
     var tracer = RaftTracer.silent
+    /// The last entry of the log at the start.
+    var lastAtStart: LogIndex?
     /// Posts mail to the driver.
     var report: @Sendable (Mail) -> Void
 }

@@ -43,6 +43,10 @@ struct ApplierState {
     var proposalClass: ObjectIdentifier?
     /// Whether the outputs of the present batch have readers.
     var collectsOutputs = false
+    /// Whether the next command must go through `executeTraced`.
+    var tracesCommands = false
+    /// The last entry that an earlier process may have applied; nil after a later command, and for a state on disk.
+    var repeatsThrough: LogIndex?
     /// The last entry that was ordered to be applied. A state machine that resumes after a halt goes on up to it.
     var orderedThrough = LogIndex.zero
     /// The library that must be the cluster's (rule C17); nil if any entry may be applied.

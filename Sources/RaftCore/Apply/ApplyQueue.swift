@@ -51,7 +51,9 @@ final class ApplyQueue {
         gate = ReadGate(environment: environment)
         streams = StreamHub(for: Machine.self, isStored: store != nil, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
-        stored = store.map { StoredState($0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls)) }
+        stored = store.map {
+            StoredState($0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls), tracer: tracer)
+        }
         digests = StateDigests(after: engine.log.last, tracer: tracer) { environment.makeQueue(for: .snapshot) }
         refusals = RefusalHistory(tracer: tracer)
         // The applier may get its first request much later.
@@ -63,7 +65,7 @@ final class ApplyQueue {
         passedThrough = engine.log.base.index
         let context = ApplierContext(
             queue: ownQueue ?? environment.driverQueue, isInline: ownQueue == nil, storage: host.storage.log,
-            options: engine.options, clock: environment.readClock, tracer: tracer,
+            options: engine.options, clock: environment.readClock, tracer: tracer, lastAtStart: engine.log.last.index,
             report: { mailbox.post($0) })
         applier = Applier(
             machine, stored: stored, applied: engine.appliedIndex, in: context,

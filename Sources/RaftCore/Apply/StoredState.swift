@@ -23,6 +23,7 @@ enum EndOfBatch: Error {
 final class StoredState: StateKind, @unchecked Sendable {
     private let store: StateStore
     private let readers: ReaderPool
+    private let tracer: RaftTracer
     /// The ends of calls, which wait for the commit of the present batch.
     private var answers: [@Sendable () -> Void] = []
     /// The number of attempts in a row that found the disk full or the database locked.
@@ -37,9 +38,10 @@ final class StoredState: StateKind, @unchecked Sendable {
     private(set) var nextMeasurement: Instant?
     private(set) var isUnconfirmed: Bool
 
-    init(_ store: StateStore, readers: ReaderPool) {
+    init(_ store: StateStore, readers: ReaderPool, tracer: RaftTracer = .silent) {
         self.store = store
         self.readers = readers
+        self.tracer = tracer
         isUnconfirmed = store.isUnconfirmed
     }
 
@@ -161,7 +163,10 @@ final class StoredState: StateKind, @unchecked Sendable {
 
     /// Runs a read on a reader's thread. It may see a later commit, which is at least as fresh (rule C13).
     func run<Machine: StateMachine>(_ read: MachineRead, on machine: Machine, _ proof: ReadProof) {
-        let isAdmitted = readers.run(for: read.client) { (read as? TypedRead<Machine>)?.end(with: machine, proof) }
+        let isAdmitted = readers.run(for: read.client) { [self] in
+            guard let typed = read as? TypedRead<Machine> else { return }
+            tracer.withTrace(read.trace) { typed.end(with: machine, proof) }
+        }
         if !isAdmitted { read.fail(.tooManyCalls) }
     }
 

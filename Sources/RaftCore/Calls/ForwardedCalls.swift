@@ -76,6 +76,14 @@ final class ForwardedCalls: Sendable {
         }
     }
 
+    /// Returns the proposal with this serial; nil if it does not wait.
+    func proposal(_ serial: UInt64) -> Proposal? {
+        state.withLock { state in
+            guard serial >= state.lowest, serial < state.next else { return nil }
+            return state.calls[state.position(of: serial)]?.proposal
+        }
+    }
+
     /// Removes and returns the proposal of a command that was applied; nil if no call of this node waits for it.
     func removeProposal(_ serial: UInt64, of run: MemberRun) -> Proposal? {
         state.withLock { state in

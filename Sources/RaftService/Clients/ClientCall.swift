@@ -157,6 +157,10 @@ extension RaftTracer {
     /// Ends the span of a request with the outcome of the response.
     fileprivate func end(_ span: OpenSpan, _ response: ClientResponse.Kind) {
         let fields: [TraceField] = [.outcome(response.outcome), .index(response.index.rawValue)]
-        if case .error(let error) = response { fail(span, because: error.message, fields) } else { end(span, fields) }
+        if case .error(let error) = response {
+            fail(span, because: error.reasonForSpan, fields)
+        } else {
+            end(span, fields)
+        }
     }
 }

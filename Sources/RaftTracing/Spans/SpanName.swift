@@ -30,6 +30,9 @@ package struct SpanName: Hashable, Sendable {
         self.meaning = meaning
     }
 
+    /// Creates the name of a span that a plugin records. The plugin's guide describes it.
+    package init(ofPlugin name: String, kind: Kind) { self.init(name, kind: kind, fields: "", "") }
+
     /// All spans that nodes and clients record, in the order in which a write causes them.
     package static let all: [SpanName] = [
         .command, .call, .serve, .propose, .forward, .persist, .replicate, .commit, .apply, .read, .confirm, .answer,

@@ -41,7 +41,7 @@ package struct SpanSource: Sendable {
     /// The trace context of the current task, or nil if it has none.
     package var current: TraceContext? { ServiceContext.current.flatMap(traceContext) }
 
-    private func context(_ trace: TraceContext) -> ServiceContext {
+    func context(_ trace: TraceContext) -> ServiceContext {
         var context = ServiceContext.topLevel
         tracer.extract([Traceparent.key: trace.traceparent], into: &context, using: Traceparent())
         return context

@@ -250,6 +250,36 @@ extension StatementOutline {
     /// Returns a name in the form that ``Part/tables`` has.
     static func key(_ name: UnsafeRawBufferPointer) -> [UInt8] { Tokenizer.name(name) }
 
+    /// Returns the first `limit` bytes of a text without comments, and with `?` for each literal.
+    static func withoutValues(_ text: String, atMost limit: Int) -> String {
+        text.withCString { text in
+            var tokens = Tokenizer(next: UnsafeRawPointer(text).assumingMemoryBound(to: UInt8.self))
+            var shown: [UInt8] = []
+            var end = tokens.next
+            var wasValue = false
+            var wasDistinct = false
+            var expectsName = false
+            while shown.count < limit, let (token, bytes) = tokens.read() {
+                let isAdjacent = bytes.baseAddress == end
+                end = tokens.next
+                let first = Unicode.Scalar(bytes[0])
+                // SQLite takes a word in double quotes for a text if no column has that name.
+                let mayBeText = first == "\"" && !expectsName && end.pointee != UInt8(ascii: ".")
+                let isValue = mayBeText || first == "'" || first >= "0" && first <= "9"
+                // A number such as 1.5e9 has several tokens.
+                if wasValue, isAdjacent, isValue || token == .dot || token == .name { continue }
+                if !isAdjacent, !shown.isEmpty { shown.append(UInt8(ascii: " ")) }
+                if isValue { shown.append(UInt8(ascii: "?")) } else { shown += bytes.prefix(limit) }
+                let word = String(decoding: bytes.prefix(9), as: UTF8.self).lowercased()
+                // `IS DISTINCT FROM` is followed by a value.
+                expectsName = ["from", "join", "into", "update", "table", "."].contains(word) && !wasDistinct
+                wasDistinct = word == "distinct"
+                wasValue = isValue
+            }
+            return String(decoding: shown.prefix(limit), as: UTF8.self)
+        }
+    }
+
     /// Returns whether each statement of a text is a `DELETE`, a `DROP`, or a part of their frame.
     static func onlyDeletes(_ text: String) -> Bool {
         text.withCString { text in
