@@ -39,7 +39,7 @@ final class EtcdGateway: Gateway {
         let loop = channel.eventLoop
         let server = servers.withLock { servers in
             if let known = servers.first(where: { $0.eventLoop === loop }) { return known }
-            servers.append(NIOLoopBound(EtcdServer(node, options, on: loop), eventLoop: loop))
+            servers.append(NIOLoopBound(EtcdServer(node, options, on: loop, meter: client.meter), eventLoop: loop))
             return servers[servers.count - 1]
         }
         try server.value.accept(channel, as: client.role)

@@ -1,6 +1,7 @@
 #if Etcd
 import NIOCore
 import RaftCore
+import RaftDaemon
 import RaftKeyValue
 
 /// The state of the gateway on its event loop: the connections, and what they share.
@@ -23,11 +24,16 @@ final class EtcdServer {
     /// The connections that have something to write at the end of this turn of the event loop.
     private var changed: [Connection] = []
     private var isTicking = false
+    /// The counters of the methods that were called, by their raw values.
+    private var counters = [GatewayMeter.Method?](repeating: nil, count: Method.allCases.count)
 
-    init(_ node: any RaftNode<KeyValueMachine>, _ options: EtcdGateway.Options, on loop: any EventLoop) {
+    init(
+        _ node: any RaftNode<KeyValueMachine>, _ options: EtcdGateway.Options, on loop: any EventLoop,
+        meter: GatewayMeter = GatewayMeter()
+    ) {
         self.options = options
         self.loop = loop
-        self.node = LoopNode(node, on: loop)
+        self.node = LoopNode(node, on: loop, meter: meter)
         batches = Batches(self.node, options.limits)
         worker = Worker(self.node)
         watches = WatchHub(self.node, options.limits)
@@ -79,6 +85,15 @@ final class EtcdServer {
     }
 
     // MARK: Calls
+
+    /// Returns the counters of a method, or those of unknown paths for nil.
+    func counters(of method: Method?) -> GatewayMeter.Method {
+        guard let method else { return node.meter.method(nil) }
+        if let known = counters[method.rawValue] { return known }
+        let new = node.meter.method(Route.name(of: method), isTimed: !method.isEndless)
+        counters[method.rawValue] = new
+        return new
+    }
 
     /// Checks a new call, and gives it its handler if its requests are a stream.
     func open(_ call: Call) throws {

@@ -1,6 +1,7 @@
 #if Etcd
 import NIOCore
 import RaftCore
+import RaftDaemon
 import RaftKeyValue
 
 /// Gathers the requests of all connections in one turn of the event loop, and passes them to the node together.
@@ -140,8 +141,22 @@ final class Batches {
         }
     }
 
+    /// Divides requests so that each traced one is alone, because a task has only one trace. The order stays, and the
+    /// node joins them again.
+    /// - Returns: Nil if they can stay together.
+    private func partsByTrace<Value>(_ requests: [Request<Value>]) -> [Range<Int>]? {
+        guard node.meter.hasSpans else { return nil }
+        let isTraced = requests.map { $0.call?.metered.isTraced == true }
+        let cuts = requests.indices.dropFirst().filter { isTraced[$0] || isTraced[$0 - 1] }
+        return cuts.isEmpty ? nil : zip([0] + cuts, cuts + [requests.count]).map { $0..<$1 }
+    }
+
     private func submit(_ commands: [KeyValueCommand], _ requests: [Request<KeyValueOutput>]) {
-        node.run {
+        if let parts = partsByTrace(requests) {
+            for part in parts { submit(Array(commands[part]), Array(requests[part])) }
+            return
+        }
+        node.run(for: requests[0].call) {
             try await $0.propose(batch: commands)
         } then: { [self] result in
             switch result {
@@ -168,7 +183,11 @@ final class Batches {
     }
 
     private func submit(_ requests: [Request<KeyValueMachine>], linearizable: Bool) {
-        node.copyState(linearizable: linearizable) { [self] result in
+        if let parts = partsByTrace(requests) {
+            for part in parts { submit(Array(requests[part]), linearizable: linearizable) }
+            return
+        }
+        node.copyState(linearizable: linearizable, for: requests[0].call) { [self] result in
             let end = node.loop.now + limits.turn
             for request in requests {
                 let client = request.call.map { ObjectIdentifier($0.connection) }

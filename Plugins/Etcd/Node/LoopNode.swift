@@ -1,6 +1,7 @@
 #if Etcd
 import NIOCore
 import RaftCore
+import RaftDaemon
 import RaftKeyValue
 import RaftMembership
 
@@ -24,6 +25,7 @@ final class LoopNode {
 
     let raft: Node
     let loop: any EventLoop
+    let meter: GatewayMeter
     /// The header of replies, without a revision.
     private(set) var header = PBHeader()
     /// Whether the node has told its status once. Until then, ``run(_:then:)`` holds its results back.
@@ -37,7 +39,8 @@ final class LoopNode {
     private var isAskingForStatus = false
     private var following: Task<Void, Never>?
 
-    init(_ raft: Node, on loop: any EventLoop) {
+    init(_ raft: Node, on loop: any EventLoop, meter: GatewayMeter) {
+        self.meter = meter
         self.raft = raft
         self.loop = loop
         executor = Executor(loop)
@@ -66,9 +69,20 @@ final class LoopNode {
         }
     }
 
+    /// Runs `work` as a part of the trace of a call.
+    func run<Value: Sendable>(
+        for call: @autoclosure () -> Call?, _ work: @escaping @Sendable (Node) async throws -> Value,
+        then: @escaping (Result<Value, any Error>) -> Void
+    ) {
+        guard meter.hasSpans, let metered = call()?.metered else { return run(work, then: then) }
+        run({ node in try await metered.withTrace { try await work(node) } }, then: then)
+    }
+
     /// Passes a copy of the state machine on.
-    func copyState(linearizable: Bool, then: @escaping (Result<KeyValueMachine, any Error>) -> Void) {
-        run({ try await $0.read(linearizable ? .linearizable : .stale) { $0 } }, then: then)
+    func copyState(
+        linearizable: Bool, for call: Call? = nil, then: @escaping (Result<KeyValueMachine, any Error>) -> Void
+    ) {
+        run(for: call, { try await $0.read(linearizable ? .linearizable : .stale) { $0 } }, then: then)
     }
 
     /// Passes the node's status on. Calls share one request, because each takes time on the thread of heartbeats.

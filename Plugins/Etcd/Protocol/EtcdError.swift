@@ -10,6 +10,23 @@ struct EtcdError: Error, Equatable {
         case permissionDenied = 7, resourceExhausted, failedPrecondition
         case outOfRange = 11, unimplemented, internalError, unavailable
 
+        /// The name in metrics and spans.
+        var name: String {
+            switch self {
+            case .unknown: "UNKNOWN"
+            case .invalidArgument: "INVALID_ARGUMENT"
+            case .deadlineExceeded: "DEADLINE_EXCEEDED"
+            case .notFound: "NOT_FOUND"
+            case .permissionDenied: "PERMISSION_DENIED"
+            case .resourceExhausted: "RESOURCE_EXHAUSTED"
+            case .failedPrecondition: "FAILED_PRECONDITION"
+            case .outOfRange: "OUT_OF_RANGE"
+            case .unimplemented: "UNIMPLEMENTED"
+            case .internalError: "INTERNAL"
+            case .unavailable: "UNAVAILABLE"
+            }
+        }
+
         var httpStatus: Int {
             switch self {
             case .invalidArgument, .failedPrecondition, .outOfRange: 400

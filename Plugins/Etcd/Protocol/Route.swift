@@ -2,7 +2,7 @@
 import RaftCore
 
 /// A call of etcd's API, or one of its pages.
-enum Method {
+enum Method: Int, CaseIterable {
     case range, put, delete, txn, compact, watch
     case grant, revoke, keepAlive, timeToLive, leases
     case lock, unlock, campaign, proclaim, resign, leader, observe
@@ -81,6 +81,17 @@ enum Route {
         uniqueKeysWithValues: calls.map { ($0.json[...], $0.method) } + [
             ("kv/lease/revoke", .revoke), ("kv/lease/timetolive", .timeToLive), ("kv/lease/leases", .leases),
         ])
+
+    /// Returns the name of a method in metrics and spans: that of gRPC, or the path of a page.
+    static func name(of method: Method) -> String? {
+        switch method {
+        case .version: "/version"
+        case .health, .localHealth: "/health"
+        case .live: "/livez"
+        case .ready: "/readyz"
+        default: calls.first { $0.method == method }?.grpc
+        }
+    }
 
     static func method(grpc path: String) throws(EtcdError) -> Method {
         if let method = grpc[path] { return method }

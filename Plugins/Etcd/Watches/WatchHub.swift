@@ -1,6 +1,7 @@
 #if Etcd
 import NIOCore
 import RaftCore
+import RaftDaemon
 import RaftKeyValue
 import Synchronization
 
@@ -82,6 +83,7 @@ final class WatchHub {
         watcher.key = lastKey
         watchers[lastKey] = watcher
         bytes += watcher.bytes
+        node.meter.addWatches(1)
         return shared.state.withLock { [request = watcher.request, key = lastKey] state in
             state.watchers.insert(request, as: key)
             return state.watchers.isBehind(key)
@@ -91,6 +93,7 @@ final class WatchHub {
     func remove(_ watcher: Watcher) {
         watchers[watcher.key] = nil
         bytes -= watcher.bytes
+        node.meter.addWatches(-1)
         shared.state.withLock { [key = watcher.key] in $0.watchers.remove(key) }
     }
 

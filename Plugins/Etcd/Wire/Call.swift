@@ -1,6 +1,7 @@
 #if Etcd
 import NIOCore
 import RaftCore
+import RaftDaemon
 import SwiftProtobuf
 
 /// The owner of a call that lasts longer than one step.
@@ -68,6 +69,8 @@ final class Call {
     let format: Format
     let requiresLeader: Bool
     let connection: Connection
+    /// The call in the metrics, and its span.
+    let metered: GatewayMeter.Call
     var handler: (any CallHandler)?
     /// The time at which the call ends with an error, whatever it waits for.
     var expiry: NIODeadline?
@@ -108,7 +111,10 @@ final class Call {
         let now = connection.server.loop.now
         self.id = id
         self.connection = connection
-        method = (try? route.get()) ?? .version
+        let known = try? route.get()
+        metered = connection.server.counters(of: known)
+            .begin(traceparent: head.traceparent, system: head.isGRPC ? "grpc" : nil)
+        method = known ?? .version
         format = head.isGRPC ? .grpc : method.givesStream ? .jsonLines : .json
         requiresLeader = head.requiresLeader
         deadline = head.timeout.map { now + $0 }
@@ -278,10 +284,23 @@ final class Call {
 
     private func end(in phase: ReplyPhase) {
         guard exchange(&replyPhase, with: phase) == .open else { return }
+        recordEnd(hasClientLeft: phase == .closed)
         received = RequestBuffer()
         onlyRequest = nil
         connection.release(exchange(&countedBytes, with: 0), for: kindOfInput)
         handler.take()?.callEnded()
+    }
+
+    private func recordEnd(hasClientLeft: Bool) {
+        // A page such as /health fails with its status alone.
+        if let code = failure?.code ?? (httpStatus == 200 ? nil : .unavailable) {
+            metered.end(error: code.name, isCausedByClient: code.httpStatus < 500)
+        } else if hasClientLeft, !method.takesStream, method != .observe {
+            metered.end(error: "CANCELLED", isCausedByClient: true)
+        } else {
+            // Leaving is the usual end of a stream that has no end of its own.
+            metered.end()
+        }
     }
 
     func tick(at now: NIODeadline) {

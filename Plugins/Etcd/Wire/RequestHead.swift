@@ -8,6 +8,7 @@ struct RequestHead {
     var isGRPC = false
     var requiresLeader = false
     var timeout: TimeAmount?
+    var traceparent: String?
 
     /// - Parameter name: The name of a header, in lower case.
     mutating func add(_ name: String, _ value: String) {
@@ -17,6 +18,8 @@ struct RequestHead {
         case "content-type": isGRPC = value.utf8.starts(with: "application/grpc".utf8)
         case "hasleader", "grpc-metadata-hasleader": requiresLeader = value == "true"
         case "grpc-timeout": timeout = Self.timeout(value)
+        // The length comes first, because a comparison of texts would slow down every other header.
+        case _ where name.utf8.count == 11 && name == "traceparent": traceparent = value
         default: break
         }
     }

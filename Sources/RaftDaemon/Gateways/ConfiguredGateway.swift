@@ -57,6 +57,7 @@ struct ConfiguredGateway: Sendable {
         let budget = DescriptorBudget(for: context.configuration)
         var options = GatewayServer.Options(name: name, addresses: try listen.map { try RaftAddress($0) })
         options.inherited = inherited
+        if let meters = context.meters { options.meters = meters }
         options.listener.sockets.certificates = context.certificates
         options.listener.sockets.allowInsecureTCP = allowInsecureTCP
         options.listener.sockets.maximumConnections = budget.clients(

@@ -32,12 +32,14 @@ extension Gateway {
 }
 
 /// The client of one connection to a gateway.
-public struct GatewayClient: Hashable, Sendable {
+public struct GatewayClient: Sendable {
     /// The role in the client's certificate; `operate` without TLS. The gateway must check it for each request.
     public var role: ClientRole
     /// The one of ``Gateway/applicationProtocols`` that TLS has chosen. Nil without TLS, and if the client has offered
     /// none of them.
     public var applicationProtocol: String?
+    /// The meter for the client's calls. All connections of an event loop have the same one.
+    public var meter = GatewayMeter()
 
     /// Creates a client, for example to test a gateway with an `EmbeddedChannel`.
     public init(role: ClientRole, applicationProtocol: String? = nil) {

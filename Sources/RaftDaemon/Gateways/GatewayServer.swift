@@ -2,6 +2,7 @@ import NIOCore
 import NIOPosix
 public import RaftCore
 import RaftNetwork
+package import RaftTracing
 public import ServiceLifecycle
 import Synchronization
 
@@ -18,10 +19,12 @@ public final class GatewayServer: Service {
         /// Sockets that another process (systemd) has bound, by address.
         var inherited: [RaftAddress: CInt] = [:]
         var listener: Listener.Options
+        var meters: GatewayMeters
 
         init(name: String, addresses: [RaftAddress]) {
             self.name = name
             self.addresses = addresses
+            meters = GatewayMeters(of: name)
             listener = Listener.Options(
                 names: ("a client of gateway \(name)", "clients of gateway \(name)"),
                 overflow: .refuse(advice: "raise gateways.\(name).maximumConnections"))
@@ -86,7 +89,8 @@ public final class GatewayServer: Service {
         try connection.channel.pipeline.syncOperations.addHandler(handler)
         guard let role = connection.role else { return handler.refuse("the client has no certificate") }
         do {
-            let client = GatewayClient(role: role, applicationProtocol: connection.applicationProtocol)
+            var client = GatewayClient(role: role, applicationProtocol: connection.applicationProtocol)
+            client.meter = options.meters.addConnection(connection.channel)
             try gateway.configure(connection.channel, for: client)
         } catch {
             handler.refuse("\(error)".onOneLine)
@@ -127,4 +131,13 @@ public final class GatewayServer: Service {
 
     /// Closes the sockets of a server that may never have run. Idempotent.
     func stopListening() async { await listener.stopListening() }
+}
+
+extension GatewayServer: MeteredGateway {
+    package func useTracer(_ tracer: RaftTracer) { options.meters.useTracer(tracer) }
+
+    package var callCounts: (all: UInt64, failed: UInt64) {
+        let counts = options.meters.counts.values
+        return (counts.map(\.calls).reduce(0, &+), counts.flatMap(\.errors.values).reduce(0, &+))
+    }
 }

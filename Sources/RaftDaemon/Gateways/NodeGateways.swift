@@ -1,9 +1,11 @@
 import RaftCore
+import RaftService
 import ServiceLifecycle
 
 /// The gateways of a node.
 struct NodeGateways: Sendable {
     private(set) var services: [(name: String, service: any Service)] = []
+    private var meters: [(meters: GatewayMeters, hasListener: Bool)] = []
 
     /// Makes the gateways of the settings, and opens their sockets. Their clients wait until the services run.
     /// - Parameter inherited: The sockets that the service manager has opened, by the name of their gateway.
@@ -13,7 +15,10 @@ struct NodeGateways: Sendable {
         inherited: [String: [RaftAddress: CInt]]
     ) async throws {
         for name in context.configuration.gateways {
-            let context = context.scoped(to: .gateway, name)
+            var context = context.scoped(to: .gateway, name)
+            let own = GatewayMeters(of: name, tracer: context.tracer)
+            context.meters = own
+            meters.append((own, context.gateway != nil))
             switch try registry.gateway(name).make {
             case .service(let make): services.append((name, try make(context, raft)))
             case .gateway(let make):
@@ -24,6 +29,11 @@ struct NodeGateways: Sendable {
                 services.append((name, server))
             }
         }
+    }
+
+    /// Adds the metrics of the gateways to those of the node.
+    func publishMetrics(in metrics: NodeMetrics) {
+        for (meters, hasListener) in meters { metrics.addSource { meters.add(to: &$0, withConnections: hasListener) } }
     }
 
     /// Closes the sockets of gateways whose services have not run. Idempotent.

@@ -15,6 +15,8 @@ public struct ModuleContext: Sendable {
     public internal(set) var inheritedSockets: [RaftAddress: Int32] = [:]
     /// The certificates of this node, for connections over TCP. Nil while settings are only checked.
     package internal(set) var certificates: Certificates?
+    /// The meters of this gateway; nil for other modules, and while settings are only checked.
+    var meters: GatewayMeters?
     package let configuration: NodeConfiguration
     /// The section with the module's settings, such as `storage.file`.
     private var section = ""
@@ -45,6 +47,8 @@ public struct ModuleContext: Sendable {
     public var maximumConnections: Int { DescriptorBudget(for: configuration).clients }
     /// The addresses at which clients reach this gateway (`gateways.NAME.advertise`); empty for other modules.
     public var gatewayAddresses: [RaftAddress] { gateway?.advertise.compactMap { try? RaftAddress($0) } ?? [] }
+    /// The meter for the calls of a gateway with its own sockets. Other gateways use ``GatewayClient/meter``.
+    public var gatewayMeter: GatewayMeter { meters?.meter(on: nil) ?? GatewayMeter() }
     /// Whether clients reach this gateway with TLS at its TCP addresses; false for other modules.
     public var gatewayUsesTLS: Bool { configuration.tls != nil && gateway?.allowInsecureTCP == false }
 

@@ -134,6 +134,8 @@ package final class DaemonNode: Service {
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
             try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)
             servers.metrics?.serve(MetricsSource(raftService, of: raft))
+            servers.gateways.publishMetrics(in: raftService.metrics)
+            raftService.metrics.addSource { $0.addProcess() }
             return DaemonNode(
                 context, raft: raft, service: raftService, servers: servers, reporter: reporter, threads: threads)
         } catch {

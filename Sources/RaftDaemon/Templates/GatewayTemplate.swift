@@ -25,8 +25,16 @@ extension PackageTemplate {
                     public func configure(_ channel: any Channel, for client: GatewayClient) throws {
                         // A client may close its sending side, and still wait for answers.
                         try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
-                        let handler = LineHandler { line in await answer(line, as: client.role) }
+                        let handler = LineHandler { line in await serve(line, for: client) }
                         try channel.pipeline.syncOperations.addHandler(handler)
+                    }
+
+                    /// Answers a line as one call in the node's metrics and traces.
+                    private func serve(_ line: String, for client: GatewayClient) async -> String {
+                        let call = client.meter.method(["SET", "GET"].first { line.hasPrefix($0) }).begin()
+                        let reply = await call.withTrace { await answer(line, as: client.role) }
+                        call.end(error: ["ERROR", "UNKNOWN"].first { reply.hasPrefix($0) })
+                        return reply
                     }
 
                     /// Returns the answer to a line.

@@ -3,10 +3,19 @@ package import RaftCore
 import RaftNetwork
 import RaftPlatform
 import RaftTracing
+import Synchronization
 
 /// All metrics of a node: those of its `Raft`, its clients and its process. Can be used on any thread. It calls back on
 /// its own thread, because the driver has no time to format reports.
 package final class NodeMetrics: Sendable {
+    /// A function that adds metrics to a report.
+    package typealias Source = @Sendable (inout MetricReport) -> Void
+
+    private final class Sources: Sendable {
+        let all = Mutex<[Source]>([])
+    }
+
+    private let sources: Sources
     let clients: ClientTally
     package let reports: SharedReport<RaftMetrics, MetricReport>
     /// The metrics in the text format of Prometheus.
@@ -18,6 +27,7 @@ package final class NodeMetrics: Sendable {
     init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
         let clients = ClientTally()
+        let sources = Sources()
         // The start time, in seconds since 1970.
         let started = Double(WallClock.nanoseconds() / 1_000_000) / 1000
         let reports = SharedReport<RaftMetrics, MetricReport>(
@@ -26,12 +36,14 @@ package final class NodeMetrics: Sendable {
                 var report = MetricReport(statistics)
                 report.add(.startTime, seconds: started)
                 clients.add(to: &report)
+                for add in sources.all.withLock({ $0 }) { add(&report) }
                 if let dropped = tracer.droppedRecords { report.add(.traceRecordsDropped, UInt64(max(0, dropped))) }
                 if let certificates {
                     report.add(.certificateExpiry, .real(certificates.timeToExpiry / .seconds(1)))
                 }
                 return report
             })
+        self.sources = sources
         self.clients = clients
         self.reports = reports
         texts = SharedReport(
@@ -39,6 +51,9 @@ package final class NodeMetrics: Sendable {
         status = SharedReport(on: worker, ask: { raft.status(completion: $0) }, make: { $0 })
         health = HealthMonitor(raft)
     }
+
+    /// Adds more metrics to each later report. `source` runs on the thread of the reports.
+    package func addSource(_ source: @escaping Source) { sources.all.withLock { $0.append(source) } }
 
     package func report() async -> MetricReport { await reports.get() }
 }

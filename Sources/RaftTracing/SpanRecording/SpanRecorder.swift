@@ -53,7 +53,7 @@ public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     ) -> RecordedSpan {
         var context = context()
         let parent = context.trace
-        guard parent?.isSampled ?? isSampled(operationName), let trace = child(of: parent) else {
+        guard parent?.isSampled ?? isSampled(operationName, kind), let trace = child(of: parent) else {
             context.trace = parent ?? .unsampled
             return RecordedSpan(operationName, context: context)
         }
@@ -91,8 +91,9 @@ public struct SpanRecorder: Tracing.Tracer, FlushableTracer {
     }
 
     /// Returns whether to record a new trace that starts with this span.
-    private func isSampled(_ name: String) -> Bool {
-        guard Self.requests.contains(name) else { return true }
+    private func isSampled(_ name: String, _ kind: SpanKind) -> Bool {
+        // The calls of gateways have names of their own.
+        guard Self.requests.contains(name) || kind == .server && !name.hasPrefix("raft.") else { return true }
         return oneIn > 0 && (oneIn == 1 || random() % oneIn == 0)
     }
 

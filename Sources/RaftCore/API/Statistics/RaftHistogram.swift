@@ -32,6 +32,13 @@ public struct RaftHistogram: Hashable, Sendable {
         sum &+= value &* times
     }
 
+    /// Adds the values of a histogram with the same bounds.
+    package mutating func add(_ other: RaftHistogram) {
+        precondition(bounds == other.bounds)
+        for bucket in counts.indices { counts[bucket] &+= other.counts[bucket] }
+        sum &+= other.sum
+    }
+
     /// Returns the value that a given part of all values does not exceed, or nil without values.
     ///
     /// The values of a bucket count as evenly spread. Values above the last bound count as that bound.

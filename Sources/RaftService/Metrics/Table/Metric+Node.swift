@@ -3,6 +3,31 @@ extension Metric {
     package static let startTime = Metric(
         "process_start_time_seconds", .gauge, in: "seconds", from: .node,
         meaning: "Start time of the node, in seconds since 1970")
+    package static let cpuTime = Metric(
+        "process_cpu_seconds_total", .counter, in: "seconds", from: .node,
+        meaning: "CPU time of the process, in user and system mode")
+    package static let residentMemory = Metric(
+        "process_resident_memory_bytes", .gauge, in: "bytes", from: .node,
+        meaning: "Resident memory of the process, including pages of mapped files")
+    package static let openDescriptors = Metric(
+        "process_open_fds", .gauge, in: "descriptors", from: .node, meaning: "Open files and sockets of the process")
+    package static let maximumDescriptors = Metric(
+        "process_max_fds", .gauge, in: "descriptors", from: .node, meaning: "Limit of open files and sockets")
+    package static let gatewayConnections = Metric(
+        "raft_gateway_connections", .gauge, in: "connections", labels: ["gateway"], from: .node,
+        meaning: "Open connections of a gateway for which the daemon listens")
+    package static let gatewayWatches = Metric(
+        "raft_gateway_watches", .gauge, in: "watches", labels: ["gateway"], from: .node,
+        meaning: "Open watches of a gateway's clients")
+    package static let gatewayCalls = Metric(
+        "raft_gateway_calls_total", .counter, in: "calls", labels: ["gateway", "method"], from: .node,
+        meaning: "Calls of a gateway that have ended, with or without an error")
+    package static let gatewayErrors = Metric(
+        "raft_gateway_errors_total", .counter, in: "calls", labels: ["gateway", "method", "code"], from: .node,
+        meaning: "Calls of a gateway that have ended with an error, by the code of its protocol")
+    package static let gatewayCallTime = Metric(
+        "raft_gateway_call_seconds", .histogram, in: "seconds", labels: ["gateway", "method"], from: .node,
+        meaning: "Time from the start of each call until its reply is ready; missing for streams and locks")
     package static let clientConnections = Metric(
         "raft_client_connections", .gauge, in: "connections", from: .node, meaning: "Open client connections")
     package static let clientConnectionsAccepted = Metric(

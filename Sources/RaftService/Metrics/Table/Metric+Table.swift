@@ -12,6 +12,8 @@ extension Metric {
         snapshotsTaken, snapshotsFailed, snapshotsInstalled, snapshotsDelivered, snapshotSent, snapshotReceived,
         inboxDropped, transportSent, transportReceived, transportDropped, transportWrites, transportSentBytes,
         transportReceivedBytes, transportConnections,
+        cpuTime, residentMemory, openDescriptors, maximumDescriptors,
+        gatewayConnections, gatewayWatches, gatewayCalls, gatewayErrors, gatewayCallTime,
         clientConnections, clientConnectionsAccepted, clientConnectionsRefused, clientRequests, clientRequestsRelayed,
         traceRecordsDropped, certificateExpiry,
     ]

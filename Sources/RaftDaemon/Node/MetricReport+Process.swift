@@ -1,0 +1,31 @@
+import FoundationEssentials
+import Glibc
+import RaftPlatform
+import RaftService
+
+extension MetricReport {
+    /// Adds the memory, CPU time and descriptors of this process. A value that the system does not tell is left out.
+    ///
+    /// Only a daemon has them: a program that embeds a node may publish the same names itself.
+    mutating func addProcess() {
+        var time = timespec()
+        if clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &time) == 0 {
+            add(.cpuTime, seconds: Double(time.tv_sec) + Double(time.tv_nsec) / 1e9)
+        }
+        if let pages = try? Self.residentPages() { add(.residentMemory, pages &* UInt64(getpagesize())) }
+        if let names = try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd") {
+            // One of them was open only to read the list.
+            add(.openDescriptors, UInt64(clamping: names.count - 1))
+        }
+        var limit = rlimit()
+        if getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 {
+            add(.maximumDescriptors, UInt64(limit.rlim_cur))
+        }
+    }
+
+    private static func residentPages() throws -> UInt64? {
+        let file = try Descriptor<SystemError>(path: "/proc/self/statm", flags: O_RDONLY)
+        let text = String(decoding: try file.read(at: nil, count: 256), as: UTF8.self)
+        return text.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }
+    }
+}
