@@ -75,8 +75,9 @@ run: deps ## Every day: start three nodes and kill the leader; KEEP=1 leaves the
 	@$(SWIFT) build $(QUICK) $(TRAITS) --product raftctl
 	@BINARIES=.build/debug scripts/run-demo.sh
 
-# One write's trace through three nodes.
-trace: release ## Every day: show the trace of one write
+# One write's trace through a gateway and three nodes.
+trace: deps ## Every day: show the trace of one put through etcd's API
+	@$(SWIFT) build -c release --traits default,Etcd --product raftd
 	@scripts/show-trace.sh
 
 # The tests that a change needs.

@@ -49,6 +49,13 @@ check() {
             failed=1
         fi
     done
+    # The same holds for an event of a plugin, and for the spans of gateways.
+    for own in "compacted the history before revision " rpc.response.status_code; do
+        if grep -qF -- "$own" "$binary"; then [ $is_in = yes ]; else [ $is_in = no ]; fi || {
+            echo "FAILED: only a build with events must contain “$own”, but that with $traits differs"
+            failed=1
+        }
+    done
     # All event functions call RaftTracer.record.
     calls=$(objdump --disassemble --no-show-raw-insn "$binary" | grep -c 'call.*<\$s11RaftTracing0A6TracerV6record' || true)
     echo "$traits: $(stat -c %s "$binary") bytes, $(nm --defined-only "$binary" | wc -l) symbols, $calls calls that record"

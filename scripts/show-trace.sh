@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Starts three nodes and prints the trace of one write as a tree (`make trace`).
+# Starts three nodes and prints the trace of one put through etcd's API as a tree (`make trace`).
 #
-# BINARIES is the directory of raftd and raftctl.
+# BINARIES is the directory of a raftd with the trait Etcd.
 set -euo pipefail
 
+command -v curl >/dev/null || "$(dirname "$0")/install-packages.sh" curl
 binaries=${BINARIES:-.build/release}
 directory=$(mktemp -d "${TMPDIR:-/tmp}/raft-trace.XXXXXX")
 processes=()
@@ -27,7 +28,7 @@ for id in 1 2 3; do
 cluster: demo
 node: { id: $id, data: $directory/$id }
 transport: { module: unix, listen: ["unix:$directory/$id.sock"] }
-clients: { listen: ["unix:$directory/$id.client.sock"] }
+gateways: { etcd: { listen: ["unix:$directory/$id.etcd.sock"] } }
 members: [$members]
 bootstrap: true
 tracing: { spans: otlp, spansFile: $directory/$id.spans }
@@ -35,16 +36,20 @@ YAML
     "$binaries/raftd" run --config "$directory/$id.yaml" 2>"$directory/$id.log" &
     processes+=($!)
 done
-export RAFTCTL_ENDPOINTS="unix:$directory/1.client.sock,unix:$directory/2.client.sock,unix:$directory/3.client.sock"
-# The first write finds the leader and opens connections. Only the second one is shown.
-"$binaries/raftctl" --timeout 20s put warm up >/dev/null
-"$binaries/raftctl" --timeout 20s --spans "$directory/client.spans" put greeting hello 2>"$directory/trace" >/dev/null
-trace=$(sed -n 's/^trace //p' "$directory/trace")
+# usage: put NODE [OPTION OF CURL]...    sets the key greeting to hello
+put() {
+    curl --silent --fail --noproxy '*' --max-time 20 --unix-socket "$directory/$1.etcd.sock" "${@:2}" \
+        --data '{"key":"Z3JlZXRpbmc=","value":"aGVsbG8="}' http://localhost/v3/kv/put >/dev/null
+}
+# The first writes wait until every node serves. Only the last one is traced.
+for id in 1 2 3; do put "$id" --retry 20 --retry-delay 1 --retry-all-errors; done
+trace=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \n')
+put 1 --header "traceparent: 00-$trace-00f067aa0ba902b7-01"
 # Wait until all three nodes have applied the write. Followers do so last, after the next message of the leader.
 for ((attempt = 0; attempt < 200; attempt++)); do
-    spans=$("$binaries/raftd" spans --trace "$trace" "$directory"/*.spans)
-    index=$(sed -nE 's/.*raft\.serve index=([0-9]+) message=propose .*/\1/p' <<<"$spans")
-    [ "$(grep -cE "raft\.apply.* index=$index\$" <<<"$spans")" = 3 ] && break
+    spans=$("$binaries/raftd" spans --trace "$trace" "$directory"/*.spans 2>&1) || true
+    [[ $spans = *KV/Put* && $(grep -c 'raft\.apply' <<<"$spans") = 3 ]] && break
     sleep 0.05
 done
 echo "$spans"
+[[ $spans = *KV/Put* ]]

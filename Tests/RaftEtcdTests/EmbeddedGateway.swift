@@ -5,6 +5,7 @@ import NIOEmbedded
 import NIOHPACK
 import NIOHTTP2
 import RaftCore
+import RaftDaemon
 import RaftKeyValue
 import RaftTesting
 import SwiftProtobuf
@@ -22,7 +23,7 @@ final class EmbeddedGateway {
     private var offloaded: [() -> Void] = []
 
     private init(_ options: EtcdGateway.Options) {
-        server = EtcdServer(cluster, options, on: loop)
+        server = EtcdServer(cluster, options, on: loop, meter: GatewayMeter(tracer: options.tracer))
         server.worker.offload = { [unowned self] in offloaded.append($0) }
     }
 

@@ -17,6 +17,8 @@ import Testing
 
 @Suite("The gateway etcd on sockets", .timeLimit(.minutes(2)))
 struct EtcdSocketTests {
+    private static let traceparent = "00-0af7651916cd43dd8448eb211c80319c-00f067aa0ba902b7-01"
+
     /// Sends a request in JSON over a new connection, and returns the body of the reply.
     private static func post(_ path: String, _ request: some SwiftProtobuf.Message, port: Int) async throws
         -> String
@@ -29,7 +31,9 @@ struct EtcdSocketTests {
             }
         let body = try request.jsonString()
         return try await connection.executeThenClose { input, output in
-            let head = "POST /v3/\(path) HTTP/1.0\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
+            let head =
+                "POST /v3/\(path) HTTP/1.0\r\nTraceparent: \(traceparent)\r\n"
+                + "Content-Length: \(body.utf8.count)\r\n\r\n"
             try await output.write(ByteBuffer(string: head + body))
             var reply = ByteBuffer()
             for try await bytes in input { reply.writeImmutableBuffer(bytes) }
@@ -62,6 +66,7 @@ struct EtcdSocketTests {
                 return .done(.put(PutResult(revision: done.header.revision)))
             })
         suite.commands = 20
+        suite.traceparent = Self.traceparent
         try await suite.check().requireConformance()
     }
 

@@ -101,6 +101,23 @@ struct UpgradeTests {
         return TestCluster(store(kind), version: 1)
     }
 
+    @Test("A migration is an event when it is committed, and not when it is tried or undone")
+    func events() throws {
+        let sink = MemorySink()
+        let machine = store(Rebuilding.self)
+        _ = try machine.open()
+        defer { machine.close() }
+        machine.useTracer(RaftTracer(sink: sink, level: .info))
+        #expect(machine.usableVersion() == 2)
+        machine.advance(to: EntryPosition(index: 1, version: 2))
+        try machine.apply(.add(1))
+        machine.rollback()
+        machine.advance(to: EntryPosition(index: 1, version: 1))
+        try machine.commit([])
+        #expect(sink.events.map(\.kind.name) == ["sql.schema.migrated"])
+        #expect(sink.events.first?.fields.contains(TraceField("raft.version", .int(1))) == true)
+    }
+
     // MARK: Foreign keys
 
     @Test("A migration that rebuilds a table keeps the rows of its children, and later commands check keys again")

@@ -77,6 +77,25 @@ struct SpanTests {
         #expect(spans.allSatisfy { $0.start >= propose.start })
     }
 
+    @Test("A command that enters at a follower is traced and measured on the leader (W6)")
+    func forwarded() async throws {
+        let cluster = makeCluster()
+        let leader = try await cluster.form()
+        let follower = try #require(cluster.nodes.values.first { $0 !== leader })
+        _ = try await poll("the follower takes commands") { try? await follower.propose(1) }
+        let (trace, context) = try context()
+        _ = try await ServiceContext.withValue(context) { try await follower.propose(5) }
+        let spans = try await self.spans(of: trace) { $0.contains { $0.name == "raft.commit" } }
+        var measured: UInt64 = 0
+        for node in cluster.nodes.values { measured += await node.metrics().proposeToCommit.count }
+        await cluster.stopAll()
+        #expect(measured >= 2)
+        // The parent is the proposal itself only if the follower has become the leader meanwhile.
+        let commit = try #require(spans.first { $0.name == "raft.commit" })
+        let parent = try #require(spans.first { $0.context.span == commit.parent })
+        #expect(parent.name == "raft.forward" || node(of: parent) == node(of: commit))
+    }
+
     @Test("A request without a trace, or with one that is not sampled, creates no spans")
     func unsampled() async throws {
         let cluster = makeCluster()

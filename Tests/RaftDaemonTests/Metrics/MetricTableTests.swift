@@ -16,7 +16,7 @@ struct MetricTableTests {
         #expect(Set(Metric.table.map(\.name)).count == Metric.table.count)
         for metric in Metric.table {
             #expect(metric.name.utf8.allSatisfy { (97...122).contains($0) || $0 == 95 }, "\(metric.name)")
-            #expect(metric.name.hasPrefix("raft_") || metric.name == "process_start_time_seconds")
+            #expect(metric.name.hasPrefix("raft_") || metric.name.hasPrefix("process_"))
             #expect(metric.name.hasSuffix("_total") == (metric.kind == .counter), "\(metric.name)")
             let base = metric.kind == .counter ? String(metric.name.dropLast("_total".count)) : metric.name
             for unit in ["seconds", "bytes"] {
@@ -46,8 +46,10 @@ struct MetricTableTests {
                 registry: try Self.registry())
             let node = try await DaemonNode.start(configuration: configuration, registry: try Self.registry())
             let names = Set(await node.metricsReport().families.map(\.metric.name))
-            // The node has no peers and no certificates.
-            let expected = Metric.table.filter { $0.labels.first != "peer" && $0 != .certificateExpiry }.map(\.name)
+            // The node has no peers, no gateways and no certificates.
+            let expected = Metric.table.filter {
+                !["peer", "gateway"].contains($0.labels.first ?? "") && $0 != .certificateExpiry
+            }.map(\.name)
             // The state machine adds metrics of its own.
             #expect(names.filter { !$0.hasPrefix("keyvalue_") } == Set(expected))
             await node.shutdown()

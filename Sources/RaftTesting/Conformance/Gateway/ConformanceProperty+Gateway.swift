@@ -5,6 +5,10 @@ extension ConformanceProperty {
         "replies", "The cluster gets each command as the client sent it, and the client gets its output.")
     package static let parallelCalls = ConformanceProperty(
         "parallel-calls", "Clients that send commands at the same time each get the reply to their own.")
+    package static let gatewayMetrics = ConformanceProperty(
+        "metrics", "Calls are counted, and one that fails counts as one error.")
+    package static let gatewayTraces = ConformanceProperty(
+        "traces", "A command is proposed within the span of its call, which continues the client's trace.")
     package static let rejectedCommands = ConformanceProperty(
         "rejected-commands", "A command that the cluster rejects is not reported as done.", rules: "W1")
     package static let unknownOutcomes = ConformanceProperty(

@@ -22,6 +22,8 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
     public var commands = 100
     /// The longest time for which the suite waits for something to happen.
     public var timeout = Duration.seconds(20)
+    /// The W3C header of a sampled trace that your client sends with each command; nil if the protocol has none.
+    public var traceparent: String?
 
     let machine: @Sendable () throws -> Machine
     let command: @Sendable (inout SeededRandom) -> Machine.Command
@@ -91,6 +93,8 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
             (.serves, { _ in }),
             (.replies, { try await $0.replies() }),
             (.parallelCalls, { try await $0.parallelCalls() }),
+            (.gatewayMetrics, { try await $0.countsCalls() }),
+            (.gatewayTraces, { try await $0.tracesCalls() }),
             (.rejectedCommands, { try await $0.failures([.notLeader, .overloaded, .diskFull, .stopped]) }),
             (.unknownOutcomes, { try await $0.failures([.unknown]) }),
             (.roles, { try await $0.refusesReader() }),

@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import RaftCore
 import RaftMembership
+import RaftTracing
 import ServiceLifecycle
 
 /// One check of a gateway: the running service, and the cluster behind it.
@@ -13,6 +14,11 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     private let cluster: TestCluster<Machine>
     private let group: ServiceGroup
     private let commands: [Machine.Command]
+    /// The service, if it is a `GatewayServer`.
+    private let metered: (any MeteredGateway)?
+    private let spans: MemorySpanExporter
+    /// The traces within which the cluster was called.
+    private let traces: Shared<[TraceContext]>
     private let history = Shared(["start the gateway"])
     private let running = Shared<Task<Void, Never>?>(nil)
     /// The end of the service.
@@ -26,10 +32,16 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         endpoint = try TestEndpoint(node: 1, in: scratch)
         var random = SeededRandom(seed: suite.seed)
         commands = (0...suite.commands).map { _ in suite.command(&random) }
+        let spans = MemorySpanExporter()
+        let traces = Shared<[TraceContext]>([])
+        let tracer = RaftTracer(sink: FanOutSink([]), level: .critical, spans: SpanRecorder(exporter: spans, oneIn: 1))
+        self.spans = spans
+        self.traces = traces
         // Results come after different times, so that a gateway gets them in another order than it has sent the
         // commands.
         let delays = Shared(random)
         cluster = TestCluster(try suite.machine()) {
+            if let trace = tracer.currentTrace { traces.change { $0.append(trace) } }
             let milliseconds = delays.change { $0.index(below: 5) }
             try? await Task.sleep(for: .milliseconds(milliseconds))
         }
@@ -40,6 +52,8 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         } catch {
             throw ConformanceFailure(property, "the gateway cannot be created: \(error)")
         }
+        metered = service as? any MeteredGateway
+        if property == .gatewayTraces { metered?.useTracer(tracer) }
         group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: [service], logger: Logger(label: "gateway") { _ in SwiftLogNoOpLogHandler() }))
@@ -130,6 +144,36 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
                 throw failure("\(command): \(refusal(of: reply, for: calls[first].result) ?? "")")
             }
             calls.remove(at: match)
+        }
+    }
+
+    func countsCalls() async throws {
+        guard let metered else { throw CheckSkipped("the service is not a GatewayServer") }
+        // A gateway may count a call after it has sent the reply.
+        guard await wait(atMost: suite.timeout, for: { metered.callCounts.all > 0 }) else {
+            throw failure("the call was not counted: begin and end it with the meter of the GatewayClient")
+        }
+        let before = metered.callCounts
+        addToHistory("let the cluster fail with 'diskFull', and send \(commands[0])")
+        cluster.failure = RaftError(.diskFull, "the test lets the cluster fail")
+        _ = try await reply(to: commands[0])
+        _ = await wait(atMost: suite.timeout) { metered.callCounts.failed > before.failed }
+        let errors = metered.callCounts.failed - before.failed
+        guard errors == 1 else { throw failure("a call that failed was counted as \(errors) errors") }
+    }
+
+    func tracesCalls() async throws {
+        guard metered != nil else { throw CheckSkipped("the service is not a GatewayServer") }
+        guard RaftTracer.isCompiledIn(.critical) else { throw CheckSkipped("spans are not compiled in") }
+        let traces = traces.value
+        guard !traces.isEmpty else { throw failure("the command was not proposed within `withTrace` of its call") }
+        let findSpan = { @Sendable [spans] in spans.spans.first { traces.contains($0.context) } }
+        guard await wait(atMost: suite.timeout, for: { findSpan() != nil }), let span = findSpan() else {
+            throw failure("the span of the call has not ended, or the client's trace is not sampled")
+        }
+        guard let header = suite.traceparent else { return }
+        guard let parent = span.parent, span.context.with(span: parent) == TraceContext(traceparent: header) else {
+            throw failure("the span of the call does not continue \(header): pass the header to `begin`")
         }
     }
 

@@ -48,6 +48,8 @@ extension ConformanceProperty {
         rules: "K4")
     package static let timersRepeated = ConformanceProperty(
         "timers-repeated", "The command of an earlier timer changes nothing while no timer is due.", rules: "K4")
+    package static let tracerChangesNothing = ConformanceProperty(
+        "tracer-changes-nothing", "A state machine has the same outputs and states with a tracer and without.")
     package static let formerOutputs = ConformanceProperty(
         "former-outputs", "Until the new version is in use, a command has the same output as in the former release.",
         rules: "C10")

@@ -132,6 +132,9 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             checks.append((.timersRepeated, { try $0.timersRepeated() }))
             checks.append((.equalTimers, { try $0.equalTimers() }))
         }
+        if Machine.self is any TracedStateMachine.Type {
+            checks.append((.tracerChangesNothing, { try $0.tracerChangesNothing() }))
+        }
         if former != nil {
             checks.append((.formerOutputs, { try $0.formerOutputs() }))
             checks.append((.formerSnapshots, { try $0.formerSnapshots() }))

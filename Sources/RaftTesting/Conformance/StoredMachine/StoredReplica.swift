@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftTracing
 
 /// An error that a call of the state machine under test has thrown.
 struct FailedMachineCall: Error, CustomStringConvertible {
@@ -37,6 +38,7 @@ final class StoredReplica<Machine: StoredStateMachine> {
             throw FailedMachineCall(name: "make", cause: error)
         }
         records = try open()
+        self.machine.offerTracer(.discarding)
     }
 
     deinit { if isOpen { machine.close() } }
