@@ -21,6 +21,15 @@ extension KeyValueMachine: StateMachine {
         return nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds)
     }
 
+    /// Returns `write` for commands on keys, leases and the history, and `operate` for the others.
+    public static func role(of command: KeyValueCommand) -> ClientRole {
+        switch command {
+        // Applications such as Kubernetes compact the history themselves.
+        case .put, .delete, .transaction, .compact, .grant, .revoke, .keepAlive: .write
+        case .setLimits, .publish, .tick: .operate
+        }
+    }
+
     /// The next ``KeyValueCommand/tick``: when a lease ends, history is too old, or memory is to be freed.
     public var nextTimer: CommandTimer<KeyValueCommand>? {
         let lease = state.leases.earliest?.deadline
@@ -60,6 +69,13 @@ extension KeyValueMachine: StateMachine {
     /// Returns the version that an encoded command needs. A plain put is checked without a copy.
     public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
         PlainPut(command) != nil ? 1 : version(of: try decodeCommand(command))
+    }
+
+    /// Returns the version and the role that an encoded command needs. A plain put is checked without a copy.
+    public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
+        guard PlainPut(command) == nil else { return (1, .write) }
+        let decoded = try decodeCommand(command)
+        return (version(of: decoded), role(of: decoded))
     }
 
     /// Returns the answer to a query from the present state.

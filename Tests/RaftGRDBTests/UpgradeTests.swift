@@ -55,6 +55,7 @@ private struct Library<Kind: Release>: GRDBApplication {
     static var name: String { "Library" }
     static var version: Int { Kind.version }
     static func version(of command: LibraryCommand) -> Int { if case .rate = command { 2 } else { 1 } }
+    static func role(of command: LibraryCommand) -> ClientRole { if case .rate = command { .operate } else { .write } }
     static func checksForeignKeys(inMigrationTo version: Int) -> Bool { Kind.checksForeignKeys }
 
     static func checksForeignKeys(in command: LibraryCommand) -> Bool {

@@ -83,6 +83,17 @@ struct SQLiteMachineTests {
         #expect(SQLiteMachine.freesRoom(SQLBatch(["DROP TABLE v", SQLStatement(sql)])) == isExpected)
     }
 
+    @Test(
+        "A command that raises its limits needs the role operate, however it is written (N3)",
+        arguments: [
+            ("PRAGMA limit_factor = 10", ClientRole.operate),
+            ("SELECT 'é'; pRaGmA/* ; */main.\n[LIMIT_Factor](2); SELECT 1", .operate),
+            ("CREATE TABLE t (limit_factor)", .write), ("PRAGMA foreign_keys = OFF; DROP TABLE t", .write),
+        ])
+    func role(sql: String, role: ClientRole) {
+        #expect(SQLiteMachine.role(of: SQLBatch(["SELECT 1", SQLStatement(sql)])) == role)
+    }
+
     @Test("Statements take positional and named parameters, and return rows, changes and the last row id")
     func results() throws {
         let bench = try Bench("CREATE TABLE t (a, b)")

@@ -163,6 +163,8 @@ public struct KeyValueStore: Sendable {
     public func compact(to revision: Revision) async throws { _ = try await propose(.compact(revision)) }
 
     /// Replaces the size limit of the store and the rules for its automatic compaction, on all members.
+    ///
+    /// A client needs the role `operate`.
     public func setLimits(_ limits: KeyValueLimits) async throws { _ = try await propose(.setLimits(limits)) }
 
     // MARK: Requests

@@ -75,6 +75,9 @@ public protocol GRDBApplication: Sendable {
     /// Return true for commands that delete.
     static func freesRoom(_ command: Command) -> Bool
 
+    /// Returns the role that a client needs for a command (rule N3). Default: `write`, which is also the minimum.
+    static func role(of command: Command) -> ClientRole
+
     /// Changes the state with which a new cluster begins, after a restore or a recovery (rule Q1). Default: does
     /// nothing.
     ///
@@ -97,6 +100,7 @@ public protocol GRDBApplication: Sendable {
 extension GRDBApplication {
     public func nextTimer(in db: Database) throws -> CommandTimer<Command>? { nil }
     public static func date(of command: Command) -> Date? { nil }
+    public static func role(of command: Command) -> ClientRole { .write }
     public static func freesRoom(_ command: Command) -> Bool { false }
     public static func checksForeignKeys(inMigrationTo version: Int) -> Bool { false }
     public static func checksForeignKeys(in command: Command) -> Bool { true }

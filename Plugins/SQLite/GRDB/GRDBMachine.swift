@@ -70,6 +70,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     public static var library: String? { "SQLite \(String(cString: sqlite3_libversion()))" }
     public static var usesTime: Bool { Machine.usesTime }
     public static func version(of command: Command) -> Int { Machine.version(of: command) }
+    public static func role(of command: Command) -> ClientRole { Machine.role(of: command) }
     public static func freesRoom(_ command: Command) -> Bool { Machine.freesRoom(command) }
     public var metrics: [StateMachineMetric] { database.metrics }
     public var problems: [StateMachineProblem] {

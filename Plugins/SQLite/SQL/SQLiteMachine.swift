@@ -121,6 +121,15 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
         command.statements.allSatisfy { StatementOutline.onlyDeletes($0.sql) }
     }
 
+    /// Returns `operate` if a statement may be `PRAGMA limit_factor`, with which it can delay all writes for minutes.
+    public static func role(of command: SQLBatch) -> ClientRole {
+        // Unlike a parser, a search for the two words cannot be misled by quotes or comments.
+        let raisesLimits = command.statements.contains {
+            sqlite3_strlike("%pragma%limit!_factor%", $0.sql, UInt32(UInt8(ascii: "!"))) == 0
+        }
+        return raisesLimits ? .operate : .write
+    }
+
     // MARK: Queries
 
     public func withReader<Value>(_ body: (Reader) throws -> Value) throws -> Value {

@@ -34,15 +34,16 @@ extension Raft {
     /// Proposes an encoded command, and calls back with its output and the index at which it was applied.
     /// - Parameters:
     ///   - call: The position of the command in its client session; nil without a session.
+    ///   - role: The role of the client.
     ///   - isRemote: Whether a node that does not lead rejects the command, and does not forward it (rule W11).
     package func propose(
-        encoded payload: [UInt8], as call: SessionCall? = nil, trace: TraceContext? = nil, isRemote: Bool = false,
-        completion: @escaping CallbackProposal<Machine.Output>.Completion
+        encoded payload: [UInt8], as call: SessionCall? = nil, role: ClientRole = .operate, trace: TraceContext? = nil,
+        isRemote: Bool = false, completion: @escaping CallbackProposal<Machine.Output>.Completion
     ) {
         do throws(RaftError) {
             host.mailbox.post(
                 proposal: CallbackProposal(
-                    payload: payload, version: try check(payload, as: call), session: call.map { .call($0) },
+                    payload: payload, version: try check(payload, as: call, role: role), session: call.map { .call($0) },
                     trace: trace, isRemote: isRemote || call != nil, completion: completion))
         } catch {
             completion(.failure(error))
@@ -53,13 +54,16 @@ extension Raft {
     package var longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration { release.longestTime }
 
     /// Checks a command and its position in a client session, and returns the version that it needs.
-    fileprivate func check(_ payload: [UInt8], as call: SessionCall?) throws(RaftError) -> Int {
+    ///
+    /// This comes before the node says that it does not lead. A relayed command has the rights of a member (rule N3).
+    fileprivate func check(_ payload: [UInt8], as call: SessionCall?, role: ClientRole) throws(RaftError) -> Int {
         if let call, !call.isPossible {
             throw RaftError(
                 .sessionExpired,
                 "invalid serial number \(call.serial) for the lowest unanswered command \(call.lowestUnanswered)")
         }
-        return try check(payload)
+        if case .operate = role { return try check(payload) }
+        return try release.version(of: payload, atMost: maximumCommandBytes, role: role)
     }
 }
 
@@ -68,11 +72,11 @@ extension Raft {
 extension Raft where Machine == AnyStateMachine {
     /// Proposes an encoded command of a remote client.
     package func proposeForClient(
-        _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], as call: SessionCall?, role: ClientRole = .operate, trace: TraceContext?,
         completion: @escaping CallbackProposal<[UInt8]>.Completion
     ) {
         do throws(RaftError) {
-            let version = try check(command, as: call)
+            let version = try check(command, as: call, role: role)
             host.mailbox.post(
                 proposal: ClientProposal(command, version: version, as: call, trace: trace, completion: completion))
         } catch {

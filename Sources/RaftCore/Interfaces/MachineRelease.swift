@@ -9,12 +9,15 @@ package struct MachineRelease: Sendable {
     private var name = ""
     /// Decodes a command, and returns the version that it needs (rule C9).
     package let versionOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> Int
+    /// Decodes a command, and returns the version and the role that it needs (rule N3).
+    private var needsOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole)
     /// Returns the longest time that an encoded command can take.
     private(set) var longestTime: @Sendable (UnsafeRawBufferPointer) -> Duration = { _ in .zero }
 
     package init(version: Int, versionOfCommand: @escaping @Sendable (UnsafeRawBufferPointer) throws -> Int) {
         self.version = version
         self.versionOfCommand = versionOfCommand
+        needsOfCommand = { (try versionOfCommand($0), .write) }
     }
 
     package init<Machine: StateMachine>(of machine: Machine) {
@@ -23,6 +26,7 @@ package struct MachineRelease: Sendable {
             return
         }
         self = MachineRelease(version: Machine.version) { try Machine._version(ofEncoded: $0) }
+        needsOfCommand = { try Machine._needs(ofEncoded: $0) }
         longestTime = { Machine.longestTime(ofEncoded: $0) }
         usesTime = Machine.usesTime
         library = machine.stored.flatMap { type(of: $0).library }
@@ -41,8 +45,27 @@ package struct MachineRelease: Sendable {
         do {
             return try payload.withUnsafeBytes { try versionOfCommand($0) }
         } catch {
-            throw RaftError(.refused, "the command cannot be decoded: \(error)", outcome: .rejected)
+            throw Self.undecodable(error)
         }
+    }
+
+    /// Returns the version that the encoded command of a client needs.
+    /// - Throws: `RaftError` if the command is too large, cannot be decoded, or needs more than the client's `role`.
+    func version(of payload: [UInt8], atMost limit: Int, role: ClientRole) throws(RaftError) -> Int {
+        try Self.checkSize(of: payload, atMost: limit)
+        let needs: (version: Int, role: ClientRole)
+        do { needs = try payload.withUnsafeBytes { try needsOfCommand($0) } } catch { throw Self.undecodable(error) }
+        guard role >= needs.role else {
+            let message =
+                "this command needs the role \(needs.role), but the certificate of this client has the role \(role): "
+                + "use one with the role \(needs.role)"
+            throw RaftError(.refused, message, outcome: .rejected)
+        }
+        return needs.version
+    }
+
+    private static func undecodable(_ error: any Error) -> RaftError {
+        RaftError(.refused, "the command cannot be decoded: \(error)", outcome: .rejected)
     }
 
     static func checkSize(of payload: [UInt8], atMost limit: Int) throws(RaftError) {

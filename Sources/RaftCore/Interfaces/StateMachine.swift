@@ -70,6 +70,12 @@ public protocol StateMachine: StateMachineCodec {
     /// the version of a command stores `entry`.
     mutating func advance(to entry: EntryPosition)
 
+    /// Returns the role that a client needs for a command (rule N3). Default: `write`, which is also the minimum.
+    ///
+    /// Return `operate` for a command that changes limits, or that only the node itself should propose. The member
+    /// that receives the command from a client checks it, on any thread. Calls in the node's process are not checked.
+    static func role(of command: Command) -> ClientRole
+
     // MARK: Time
 
     /// Whether every entry has the log's time, which ``advance(to:)`` receives (rule K3). Default: false.
@@ -143,6 +149,12 @@ public protocol StateMachine: StateMachineCodec {
     /// accept the same bytes as ``StateMachineCodec/decodeCommand(_:)``.
     static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int
 
+    /// Decodes a command, and returns the version and the role that it needs.
+    ///
+    /// Called in place of `_version(ofEncoded:)` for a client without the role `operate`. It must agree with
+    /// ``StateMachineCodec/decodeCommand(_:)`` and ``role(of:)``.
+    static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole)
+
     /// Decodes a command, applies it, and passes its output to `receive`.
     ///
     /// Called for each command of the log. Implement it to apply a command without copying it. It must have the effect
@@ -165,6 +177,7 @@ public protocol StateMachine: StateMachineCodec {
 }
 
 extension StateMachine {
+    public static func role(of command: Command) -> ClientRole { .write }
     public static var usesTime: Bool { false }
     public var nextTimer: CommandTimer<Command>? { nil }
     public mutating func advance(to entry: EntryPosition) {}
@@ -183,6 +196,12 @@ extension StateMachine {
     @inlinable
     public static func _version(ofEncoded command: UnsafeRawBufferPointer) throws -> Int {
         version(of: try decodeCommand(command))
+    }
+
+    @inlinable
+    public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
+        let decoded = try decodeCommand(command)
+        return (version(of: decoded), role(of: decoded))
     }
 
     @inlinable

@@ -113,7 +113,7 @@ final class ClientConnections {
     /// - Throws: `Goodbye` if the limit of connections is reached.
     func admit(_ session: ServerConnection, _ hello: ClientHello) throws(Goodbye) {
         if session.isFromMember { return }
-        let isOperator = hello.isOperator && (session.owner?.role ?? .operate) == .operate
+        let isOperator = hello.isOperator && session.role == .operate
         if clients.count < limits.maximumConnections {
             clients.insert(ObjectIdentifier(session))
         } else if isOperator, operators.count < Self.maximumOperators {

@@ -16,9 +16,10 @@ package protocol ClientService: Sendable {
     /// - Parameters:
     ///   - call: The position of the command in its client session; nil without a session. In a session, the result is
     ///     that of the first attempt that was applied.
+    ///   - role: The role of the client. A command that needs a higher one is refused, also by a follower.
     ///   - completion: Receives the output and the log index of the command, or 0 if the index is not known.
     func propose(
-        _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], as call: SessionCall?, role: ClientRole, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void)
 
     func openSession(

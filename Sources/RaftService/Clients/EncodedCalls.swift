@@ -8,7 +8,7 @@ struct EncodedCalls: Sendable {
 
     /// Proposes an encoded command, and calls back with its encoded output.
     let propose:
-        @Sendable ([UInt8], SessionCall?, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion) -> Void
+        @Sendable ([UInt8], SessionCall?, ClientRole, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion) -> Void
     /// Calls back with a copy of the state machine. Where only the leader may answer, the other nodes of a daemon
     /// name it. An embedded node asks it, as for the reads of its own program.
     let read: @Sendable (ReadGuarantee, TraceContext?, ReaderPool.Client, @escaping ReadCompletion) -> Void
@@ -25,14 +25,14 @@ struct EncodedCalls: Sendable {
     }
 
     private init(erased raft: Raft<AnyStateMachine>) {
-        propose = { raft.proposeForClient($0, as: $1, trace: $2, completion: $3) }
+        propose = { raft.proposeForClient($0, as: $1, role: $2, trace: $3, completion: $4) }
         read = { raft.readForClient($0, trace: $1, client: $2, completion: $3) }
         longestTime = raft.longestTime
     }
 
     private init<Machine>(typed raft: Raft<Machine>) {
-        propose = { command, call, trace, completion in
-            raft.propose(encoded: command, as: call, trace: trace, isRemote: true) { result in
+        propose = { command, call, role, trace, completion in
+            raft.propose(encoded: command, as: call, role: role, trace: trace, isRemote: true) { result in
                 completion(result.flatMap { Self.encode($0.output, at: $0.index, of: Machine.self) })
             }
         }

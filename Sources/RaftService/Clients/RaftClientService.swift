@@ -29,14 +29,14 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     var node: NodeID { raft.host.node }
 
     func propose(
-        _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], as call: SessionCall?, role: ClientRole, trace: TraceContext?,
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
     ) {
         // Decoding a large command takes long, and the driver has other work.
-        if command.count > 1 << 16, decoder.schedule({ [calls] in calls.propose(command, call, trace, completion) }) {
+        if command.count > 1 << 16, decoder.schedule({ [calls] in calls.propose(command, call, role, trace, completion) }) {
             return
         }
-        calls.propose(command, call, trace, completion)
+        calls.propose(command, call, role, trace, completion)
     }
 
     func openSession(

@@ -35,7 +35,7 @@ extension ServerConnection {
     private func serve(_ request: ClientRequest, _ call: ClientCall) {
         switch request.kind {
         case .propose(let command):
-            hub.service.propose(command, as: nil, trace: call.trace) {
+            hub.service.propose(command, as: nil, role: role, trace: call.trace) {
                 call.answer($0) { .output($0.output, $0.index) }
             }
         case .openSession:
@@ -50,7 +50,7 @@ extension ServerConnection {
             hub.service.openSession(trace: call.trace) { call.answer($0) { .session($0) } }
         case .proposeInSession(let command, let position):
             hub.openings.use(position.session)
-            hub.service.propose(command, as: position, trace: call.trace) {
+            hub.service.propose(command, as: position, role: role, trace: call.trace) {
                 call.answer($0) { .output($0.output, $0.index) }
             }
         case .closeSession(let session):
@@ -131,7 +131,7 @@ extension ClientRequest.Kind {
         }
     }
 
-    /// The role that the owner of the client's certificate needs. The policy of a call may ask for less.
+    /// The role that the owner of the client's certificate needs. A call may need less, and a command more.
     var role: ClientRole {
         switch self {
         // All nodes refuse unsupported requests.

@@ -38,6 +38,8 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
     let connection: Listener.Connection
     /// The owner of the client's certificate, or the member that relays. Nil for a client without TLS.
     let owner: CertifiedIdentity?
+    /// The role of the client; `operate` without TLS.
+    let role: ClientRole
     /// Whether the client is another member, which relays the requests of its own clients (rule W11).
     let isFromMember: Bool
     let hub: ClientConnections
@@ -83,6 +85,7 @@ final class ServerConnection: ChannelDuplexHandler, FrameConnection {
         self.hub = hub
         self.isFromMember = isFromMember
         owner = connection.owner
+        role = connection.owner?.role ?? .operate
         unread = UnreadAnswers(limit: hub.limits.pausingUnsentBytes, all: hub.unread)
     }
 

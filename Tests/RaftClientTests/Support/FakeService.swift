@@ -53,7 +53,7 @@ final class FakeService: ClientService {
     }
 
     func propose(
-        _ command: [UInt8], as call: SessionCall?, trace: TraceContext?,
+        _ command: [UInt8], as call: SessionCall?, role: ClientRole, trace: TraceContext?,
         completion: @escaping @Sendable (ProposalResult) -> Void
     ) {
         if let session = call?.session, session != Samples.session {

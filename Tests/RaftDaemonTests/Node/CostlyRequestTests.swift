@@ -122,7 +122,7 @@ struct CostlyRequestTests {
             try ask(.all)
             let large = try KeyValueCommand.put(key: [1], value: [UInt8](repeating: 0, count: 100_000)).encoded()
             await withCheckedContinuation { continuation in
-                service.propose(large, as: nil, trace: nil) { _ in continuation.resume() }
+                service.propose(large, as: nil, role: .write, trace: nil) { _ in continuation.resume() }
             }
             try ask(.key([1]))
             var counts = answers.stream.makeAsyncIterator()
@@ -138,7 +138,7 @@ struct CostlyRequestTests {
             func isDecodedByCaller(bytes count: Int) async -> Bool {
                 await withCheckedContinuation { continuation in
                     let caller = pthread_self()
-                    service.propose([UInt8](repeating: 0, count: count), as: nil, trace: nil) { result in
+                    service.propose([UInt8](repeating: 0, count: count), as: nil, role: .write, trace: nil) { result in
                         if case .success = result { Issue.record("the command cannot be decoded") }
                         continuation.resume(returning: pthread_self() == caller)
                     }

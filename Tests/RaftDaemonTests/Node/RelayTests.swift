@@ -147,5 +147,28 @@ struct RelayTests {
         for client in [reader, writer] { await client.close() }
         await cluster.shutdown()
     }
+
+    @Test(
+        "The first member refuses a command that needs a higher role, in a session and without one (N3, W11)",
+        arguments: [MemberKind.learner, .witness])
+    func commandRoles(kind: MemberKind) async throws {
+        let cluster = try await Cluster(usesTLS: true, kind: kind)
+        let commands: [KeyValueCommand] = [
+            .setLimits(KeyValueLimits(sizeBytes: 0)), .tick,
+            .publish(GatewayAddresses(node: 1, addresses: ["https://other.example:2379"])),
+        ]
+        for usesSession in [false, true] {
+            let writer = cluster.client(role: "write", usesSession: usesSession)
+            let admin = cluster.client(usesSession: usesSession)
+            for command in try commands.map({ try $0.encoded() }) {
+                let error = await #expect(throws: RaftError.self) { try await writer.propose(command) }
+                #expect(error?.outcome == .rejected && error?.message.contains("needs the role operate") == true)
+                _ = try await admin.propose(command)
+            }
+            _ = try await writer.propose(try KeyValueCommand.delete(key: [1]).encoded())
+            for client in [writer, admin] { await client.close() }
+        }
+        await cluster.shutdown()
+    }
     #endif
 }

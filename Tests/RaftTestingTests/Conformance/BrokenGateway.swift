@@ -9,13 +9,15 @@ enum GatewayFault: CaseIterable, Sendable {
     case signLost, amountReturned, refusedIsDone, replyShared
     case rejectedIsDone, silentAfterFailure
     case unknownIsNotDone, unknownIsDone, unknownIsRepeated
-    case roleIgnored, forbiddenIsDone
+    case roleIgnored, forbiddenIsDone, commandRoleIgnored
     case shutdownIgnored, shutdownFails
 }
 
 /// Adds amounts. Multiples of seven are refused.
 struct Adder: StateMachine, Codable {
     private(set) var total = 0
+
+    static func role(of amount: Int) -> ClientRole { amount < -10 ? .operate : .write }
 
     mutating func apply(_ amount: Int) throws -> Int {
         if amount.isMultiple(of: 7) { throw CommandRefused("\(amount) is a multiple of seven") }
@@ -65,6 +67,7 @@ final class TextGateway: Service {
         if hasFailed.withLock({ $0 }) { throw NoConnection() }
         if role < .write, fault != .roleIgnored { return fault == .forbiddenIsDone ? "done" : "not done" }
         let amount = Int(text) ?? 0
+        if role == .write, Adder.role(of: amount) > role, fault != .commandRoleIgnored { return "not done" }
         do {
             let total = try await cluster.propose(fault == .signLost ? abs(amount) : amount)
             let reply = "done \(fault == .amountReturned ? amount : total)"

@@ -20,6 +20,7 @@ struct BrokenGatewayTests {
         (.unknownIsRepeated, .unknownOutcomes),
         (.roleIgnored, .roles),
         (.forbiddenIsDone, .roles),
+        (.commandRoleIgnored, .commandRoles),
         (.shutdownIgnored, .gatewayShutdown),
         (.shutdownFails, .gatewayShutdown),
     ]

@@ -31,6 +31,10 @@ struct StateMachinesArticleTests {
         private(set) var limit = 1000
         private(set) var spent = 0
 
+        static func role(of command: Command) -> ClientRole {
+            if case .setLimit = command { .operate } else { .write }
+        }
+
         mutating func apply(_ command: Command) throws -> Int {
             switch command {
             case .spend(let cents):

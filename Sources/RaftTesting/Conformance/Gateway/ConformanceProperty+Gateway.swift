@@ -17,6 +17,9 @@ extension ConformanceProperty {
     )
     package static let roles = ConformanceProperty(
         "roles", "The command of a client with the role read is refused, and does not reach the cluster.", rules: "N3")
+    package static let commandRoles = ConformanceProperty(
+        "command-roles", "A client with the role write can send just those commands that need no higher role.",
+        rules: "N3")
     package static let gatewayShutdown = ConformanceProperty(
         "shutdown", "The gateway ends when it is asked to shut down, also while clients wait for replies or are idle.")
 }

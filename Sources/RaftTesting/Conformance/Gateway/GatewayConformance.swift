@@ -66,7 +66,9 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
     }
 
     /// All properties, in the order in which they are checked.
-    package var properties: [ConformanceProperty] { Self.checks.map(\.property).filter { hasRoles || $0 != .roles } }
+    package var properties: [ConformanceProperty] {
+        Self.checks.map(\.property).filter { hasRoles || ![.roles, .commandRoles].contains($0) }
+    }
 
     /// Checks every property, and goes on after a failure.
     /// - Parameter names: The names of the properties to check; nil for all.
@@ -98,6 +100,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
             (.rejectedCommands, { try await $0.failures([.notLeader, .overloaded, .diskFull, .stopped]) }),
             (.unknownOutcomes, { try await $0.failures([.unknown]) }),
             (.roles, { try await $0.refusesReader() }),
+            (.commandRoles, { try await $0.limitsWriter() }),
             (.gatewayShutdown, { try await $0.shutdown() }),
         ]
     }

@@ -46,9 +46,11 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             try? await Task.sleep(for: .milliseconds(milliseconds))
         }
         if let failure = cluster.failure { throw ConformanceFailure(property, failure.message) }
+        let needed = commands.reduce(ClientRole.write) { max($0, Machine.role(of: $1)) }
+        let role: ClientRole = property == .roles ? .read : property == .commandRoles ? .write : needed
         let service: any Service
         do {
-            service = try await suite.gateway(endpoint, cluster, property == .roles ? .read : .write)
+            service = try await suite.gateway(endpoint, cluster, role)
         } catch {
             throw ConformanceFailure(property, "the gateway cannot be created: \(error)")
         }
@@ -194,6 +196,19 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         let reply = try await reply(to: commands[0])
         guard cluster.calls.isEmpty else { throw failure("the gateway proposed the command of a reader") }
         guard case .notDone = reply else { throw failure("the command was refused, but the client got \(reply)") }
+    }
+
+    func limitsWriter() async throws {
+        if let allowed = commands.first(where: { Machine.role(of: $0) <= .write }) { try await call(allowed) }
+        for command in commands where Machine.role(of: command) > .write {
+            addToHistory("send \(command) with the role write")
+            let start = cluster.calls.count
+            let reply = try await reply(to: command)
+            guard cluster.calls.count == start else {
+                throw failure("the gateway proposed a command that needs the role \(Machine.role(of: command))")
+            }
+            guard case .notDone = reply else { throw failure("the command was refused, but the client got \(reply)") }
+        }
     }
 
     func shutdown() async throws {
