@@ -1,6 +1,7 @@
 #if TLS
 import Glibc
 import NIOCore
+import NIOEmbedded
 import NIOPosix
 import NIOSSL
 import RaftCore
@@ -330,6 +331,21 @@ struct HandshakeTests {
         #expect(log.lines.count == 2 && log.lines.allSatisfy { $0.contains("too many other handshakes") })
         for client in clients[2...] { try await client.close() }
         try await socket.close()
+    }
+
+    @Test("Silent connections do not evict one whose handshake has begun")
+    func silentFirst() throws {
+        let loop = EmbeddedEventLoop()
+        let listener = TLSListener(server, maximumHandshakes: 3, admit: { _ in nil }, refused: { _ in })
+        let channels = (0..<5).map { _ in EmbeddedChannel(loop: loop) }
+        for channel in channels {
+            try listener.secure(channel)
+            try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+            if channel === channels[0] { try channel.writeInbound(ByteBuffer(bytes: [0x16, 3, 1])) }
+        }
+        #expect(channels.map(\.isActive) == [true, false, false, true, true])
+        // The timeout of the handshake closes the others.
+        loop.advanceTime(by: .seconds(60))
     }
 
     @Test("Connections without TLS leave most places of a listener to others")

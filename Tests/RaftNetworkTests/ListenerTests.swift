@@ -79,6 +79,19 @@ struct ListenerTests {
         loop.run()
     }
 
+    @Test("Silent connections are evicted first, but a new one has time to speak", arguments: [2, 4])
+    func silentFirst(speakers: Int) throws {
+        let loop = EmbeddedEventLoop()
+        let listener = makeListener(.evictOldest, limit: 4, on: loop)
+        let spoken = try (0..<speakers).map { _ in try connect(to: listener, on: loop) }
+        for channel in spoken { try channel.writeInbound(ByteBuffer(string: "G")) }
+        let silent = try (0..<5).map { _ in try connect(to: listener, on: loop) }
+        #expect(spoken.suffix(2).map(\.isActive) == [true, true])
+        #expect(silent.map(\.isActive) == [false, false, false, true, true])
+        listener.closeAll()
+        loop.run()
+    }
+
     @Test("A drain closes handshakes, refuses new connections, and waits for the others until they are closed")
     func drain() throws {
         let loop = EmbeddedEventLoop()

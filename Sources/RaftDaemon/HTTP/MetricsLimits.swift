@@ -2,7 +2,7 @@
 package struct MetricsLimits: Hashable, Sendable {
     /// The maximum number of requests that are served at once. Further ones get status 503. Probes do not count.
     package var maximumRequests = 16
-    /// The maximum number of connections. A further one takes the place of the oldest that is not being served.
+    /// The maximum number of connections. A further one takes the place of one that is not being served.
     var maximumConnections: Int { 4 * maximumRequests }
     /// How long a request may take to arrive completely. Then it is answered with status 408.
     package var requestTimeout: Duration = .seconds(5)

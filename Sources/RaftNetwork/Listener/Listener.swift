@@ -39,7 +39,7 @@ package final class Listener: Sendable {
     package enum Overflow: Sendable {
         /// Closes the new connection, and logs the advice.
         case refuse(advice: String)
-        /// Closes the oldest connection that has not called ``Connection/protectFromEviction()``.
+        /// Closes the oldest connection that has not called ``Connection/protectFromEviction()``; silent ones first.
         case evictOldest
     }
 
@@ -47,6 +47,8 @@ package final class Listener: Sendable {
         let channel: any Channel
         /// The position in the order of arrival; nil if the connection must not be evicted.
         var evictionOrder: UInt64?
+        /// Whether no byte has arrived yet. Kept only by a listener that evicts.
+        var isSilent = true
     }
 
     private struct State {
@@ -146,6 +148,12 @@ package final class Listener: Sendable {
         case .admitted(let evicted): evicted?.closeSocket()
         }
         removeWhenClosed(channel)
+        if case .evictOldest = options.overflow {
+            let handler = FirstBytesHandler { channel in
+                self.state.withLock { $0.connections[ObjectIdentifier(channel)]?.isSilent = false }
+            }
+            try channel.pipeline.syncOperations.addHandler(handler, position: .first)
+        }
         let connection = Connection(channel: channel, address: address, listener: self)
         try channel.pipeline.syncOperations.addHandler(ClientIdentifier(connection, hasTLS: hasTLS, serve: serve))
     }
@@ -169,11 +177,13 @@ package final class Listener: Sendable {
         guard state.connections.count >= state.maximumConnections else { return .admitted(evicted: nil) }
         let problem = "\(state.connections.count) clients are connected already"
         if case .refuse(let advice) = options.overflow { return .full(reason: "\(problem): \(advice)") }
-        let candidates = state.connections.compactMap { id, entry in entry.evictionOrder.map { (id: id, order: $0) } }
-        guard let oldest = candidates.min(by: { $0.order < $1.order }) else {
+        let candidates = state.connections.compactMap { id, entry in
+            entry.evictionOrder.map { (id: id, order: $0, isSilent: entry.isSilent) }
+        }.sorted { $0.order < $1.order }
+        guard let index = candidates.indexToEvict(isSilent: { $0.isSilent }) else {
             return .full(reason: "\(problem): try again later")
         }
-        return .admitted(evicted: state.connections.removeValue(forKey: oldest.id)?.channel)
+        return .admitted(evicted: state.connections.removeValue(forKey: candidates[index].id)?.channel)
     }
 
     private func insert(_ channel: any Channel, into state: inout State) {

@@ -18,6 +18,9 @@ package enum SocketListener {
         package var applicationProtocols: [String] = []
         /// Whether TLS accepts a process without a certificate. Its channel gets no `CertificateEvent.verified`.
         package var allowsAnonymous = false
+        /// Whether a TCP connection waits in the kernel until its first bytes arrive, for some seconds at most. It
+        /// then needs no slot while it is silent. Only for protocols in which the client speaks first.
+        package var waitsForFirstBytes = false
         /// Whether connections wait in the kernel until `Listener.resume()`.
         package var isPaused = false
         /// Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil. The
@@ -86,6 +89,11 @@ package enum SocketListener {
             throw TransportError("address \(address) cannot be listened on: \(error)")
         }
         let isUnix = UnixSocketAddress(address) != nil
+        if options.waitsForFirstBytes, !isUnix {
+            var seconds: CInt = 3
+            // The listener also works without this.
+            _ = setsockopt(descriptor, CInt(IPPROTO_TCP), TCP_DEFER_ACCEPT, &seconds, socklen_t(MemoryLayout<CInt>.size))
+        }
         let allowed = options.allowedUserIDs
         let acceptingLoop = eventLoops.next()
         @Sendable func accept(on descriptor: CInt, isPaused: Bool) -> EventLoopFuture<any Channel> {

@@ -19,7 +19,7 @@ package struct TLSListener: Sendable {
 
     /// - Parameters:
     ///   - maximumHandshakes: The number of connections on which TLS may not have begun yet. Above it, the oldest one
-    ///     is closed.
+    ///     is closed, silent ones first.
     ///   - timeout: The time for the handshake of a connection.
     ///   - applicationProtocols: The names for ALPN, each of 1 to 255 bytes.
     ///   - allowsAnonymous: Whether a process without a certificate may connect.
@@ -42,30 +42,39 @@ package struct TLSListener: Sendable {
 
     /// Adds TLS to an accepted channel. Call it on the event loop, before other handlers are added.
     package func secure(_ channel: any Channel) throws {
+        try channel.pipeline.syncOperations.addHandler(FirstBytesHandler { handshakes.recordFirstBytes(of: $0) })
         try certificates.addHandlers(to: channel, listener: self)
     }
 }
 
 /// The accepted connections on which TLS has not begun, the oldest first.
 ///
-/// Each can use about 150 KB. Above the limit, the oldest one is closed: processes with a certificate need only some
-/// milliseconds, so that others cannot keep them out.
+/// Each can use about 150 KB. Above the limit, the oldest one is closed, silent ones first: processes with a
+/// certificate need only some milliseconds, so that others cannot keep them out.
 final class HandshakeQueue: Sendable {
     /// The user event that tells a gate to close its connection. The gate may be on another event loop.
     struct Eviction: Sendable {}
 
     private let limit: Int
-    private let entries = Mutex<[(gate: ObjectIdentifier, channel: any Channel)]>([])
+    private let entries = Mutex<[(gate: ObjectIdentifier, channel: any Channel, isSilent: Bool)]>([])
 
     init(limit: Int) { self.limit = limit }
 
     func append(_ channel: any Channel, of gate: AnyObject) {
         let id = ObjectIdentifier(gate)
-        let oldest = entries.withLock { entries in
-            entries.append((id, channel))
-            return entries.count > limit ? entries.removeFirst().channel : nil
+        let oldest = entries.withLock { entries -> (any Channel)? in
+            let index = entries.count >= limit ? entries.indexToEvict(isSilent: { $0.isSilent }) : nil
+            entries.append((id, channel, true))
+            guard let index else { return nil }
+            return entries.remove(at: index).channel
         }
         oldest?.pipeline.fireUserInboundEventTriggered(Eviction())
+    }
+
+    func recordFirstBytes(of channel: any Channel) {
+        entries.withLock { entries in
+            if let index = entries.lastIndex(where: { $0.channel === channel }) { entries[index].isSilent = false }
+        }
     }
 
     func remove(_ gate: AnyObject) {
