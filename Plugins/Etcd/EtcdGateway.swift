@@ -42,7 +42,7 @@ final class EtcdGateway: Gateway {
             servers.append(NIOLoopBound(EtcdServer(node, options, on: loop, meter: client.meter), eventLoop: loop))
             return servers[servers.count - 1]
         }
-        try server.value.accept(channel, as: client.role)
+        try server.value.accept(channel, as: client.role, usesTLS: client.usesTLS)
     }
 
     /// Keeps this node's addresses in the store, until the task is cancelled.

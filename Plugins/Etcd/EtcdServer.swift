@@ -44,8 +44,8 @@ final class EtcdServer {
 
     // MARK: Connections
 
-    func accept(_ channel: any Channel, as role: ClientRole) throws {
-        let connection = Connection(channel, role: role, in: self)
+    func accept(_ channel: any Channel, as role: ClientRole, usesTLS: Bool = false) throws {
+        let connection = Connection(channel, role: role, usesTLS: usesTLS, in: self)
         try connection.start()
         let id = ObjectIdentifier(connection)
         connections[id] = connection

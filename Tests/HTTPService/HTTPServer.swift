@@ -55,7 +55,10 @@ struct HTTPServer: Service {
     private func serve(_ connection: Connection) async throws {
         try await connection.executeThenClose { requests, output in
             for try await request in requests.cancelOnGracefulShutdown() {
-                let response = await answer(request)
+                // Any web page can make a browser on this host send a request.
+                let response =
+                    request.head.headers.contains(name: "origin")
+                    ? Response(status: .forbidden, text: "web pages may not use this server") : await answer(request)
                 let body = ByteBuffer(string: response.text + "\n")
                 let headers: HTTPHeaders = ["content-type": "text/plain", "content-length": "\(body.readableBytes)"]
                 let head = HTTPResponseHead(version: .http1_1, status: response.status, headers: headers)

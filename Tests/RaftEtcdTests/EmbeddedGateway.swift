@@ -50,8 +50,8 @@ final class EmbeddedGateway {
         try body(gateway, try gateway.connect())
     }
 
-    func connect(as role: ClientRole = .operate, http2: Bool = true) throws -> Client {
-        clients.append(try Client(of: self, role: role, http2: http2))
+    func connect(as role: ClientRole = .operate, http2: Bool = true, usesTLS: Bool = false) throws -> Client {
+        clients.append(try Client(of: self, role: role, http2: http2, usesTLS: usesTLS))
         settle()
         return clients[clients.count - 1]
     }
@@ -88,14 +88,14 @@ final class Client {
     private let frames: EmbeddedChannel?
     private var streams: [HTTP2StreamID: ClientStream] = [:]
 
-    fileprivate init(of gateway: EmbeddedGateway, role: ClientRole, http2: Bool) throws {
+    fileprivate init(of gateway: EmbeddedGateway, role: ClientRole, http2: Bool, usesTLS: Bool) throws {
         self.gateway = gateway
         socket = EmbeddedChannel(loop: gateway.loop)
         frames = http2 ? EmbeddedChannel(handler: NIOHTTP2Handler(mode: .client), loop: gateway.loop) : nil
         for channel in [socket, frames] {
             channel?.connect(to: try .init(unixDomainSocketPath: "/test"), promise: nil)
         }
-        try gateway.server.accept(socket, as: role)
+        try gateway.server.accept(socket, as: role, usesTLS: usesTLS)
         write(.windowUpdate(windowSizeIncrement: 1 << 30), to: .rootStream)
     }
 

@@ -71,6 +71,19 @@ struct EtcdCallTests {
         }
     }
 
+    @Test("A request with an Origin needs TLS, and any Host is served (N3)", arguments: [false, true])
+    func webPages(usesTLS: Bool) throws {
+        try EmbeddedGateway.run { gateway, _ in
+            let browser = try gateway.connect(http2: false, usesTLS: usesTLS)
+            #expect(browser.send("GET /version HTTP/1.1\r\nHost: proxy.example\r\n\r\n").hasPrefix("HTTP/1.1 200"))
+            let put = "POST /v3/kv/put HTTP/1.1\r\nOrigin: null\r\nContent-Length: 14\r\n\r\n{\"key\":\"YQ==\"}"
+            #expect(browser.send(put).hasPrefix(usesTLS ? "HTTP/1.1 200" : "HTTP/1.1 403"))
+            let call = try gateway.connect(usesTLS: usesTLS).open("KV/Put", PBPut("a"), headers: ["origin": "null"])
+            #expect(call.failure == (usesTLS ? nil : EtcdError.webPage))
+            #expect(gateway.cluster.machine.revision == (usesTLS ? 3 : 1))
+        }
+    }
+
     @Test("The largest value is stored, and a larger request is refused from its first bytes")
     func size() throws {
         try EmbeddedGateway.run { _, client in

@@ -68,6 +68,8 @@ struct EtcdError: Error, Equatable {
     static let timedOut = etcd(.unavailable, "request timed out")
     static let notCaughtUp = Self(
         .unavailable, "this member has not caught up since it joined or lost data: ask another member")
+    static let webPage = Self(
+        .permissionDenied, "the request has the header Origin: without TLS, web pages may not use this gateway")
     static let replyTooLarge = Self(.resourceExhausted, "the reply would be too large: read the keys with a limit")
 
     /// Translates an error of the node or the state machine.

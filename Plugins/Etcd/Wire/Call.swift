@@ -103,10 +103,11 @@ final class Call {
     private(set) var httpStatus = 200
     private(set) var contentType = "application/json"
 
-    /// Creates a call. If its path is unknown, it has failed already.
+    /// Creates a call. If its path is unknown, or a web page has sent it, it has failed already.
     init(_ id: Int, _ head: RequestHead, on connection: Connection) {
-        let route = Result { () throws(EtcdError) in
-            head.isGRPC ? try Route.method(grpc: head.path) : try Route.method(http: head.verb, head.path)
+        let route = Result { () throws(EtcdError) -> Method in
+            if head.hasOrigin, !connection.usesTLS { throw EtcdError.webPage }
+            return head.isGRPC ? try Route.method(grpc: head.path) : try Route.method(http: head.verb, head.path)
         }
         let now = connection.server.loop.now
         self.id = id

@@ -6,6 +6,7 @@ struct RequestHead {
     var verb = ""
     var path = ""
     var isGRPC = false
+    var hasOrigin = false
     var requiresLeader = false
     var timeout: TimeAmount?
     var traceparent: String?
@@ -16,6 +17,7 @@ struct RequestHead {
         case ":method": verb = value
         case ":path": path = value
         case "content-type": isGRPC = value.utf8.starts(with: "application/grpc".utf8)
+        case "origin": hasOrigin = true
         case "hasleader", "grpc-metadata-hasleader": requiresLeader = value == "true"
         case "grpc-timeout": timeout = Self.timeout(value)
         // The length comes first, because a comparison of texts would slow down every other header.

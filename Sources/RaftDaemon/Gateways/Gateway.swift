@@ -40,10 +40,13 @@ public struct GatewayClient: Sendable {
     public var applicationProtocol: String?
     /// The meter for the client's calls. All connections of an event loop have the same one.
     public var meter = GatewayMeter()
+    /// Whether the connection has TLS. If not, a gateway that speaks HTTP must refuse each request with an `Origin`.
+    public var usesTLS: Bool
 
     /// Creates a client, for example to test a gateway with an `EmbeddedChannel`.
-    public init(role: ClientRole, applicationProtocol: String? = nil) {
+    public init(role: ClientRole, applicationProtocol: String? = nil, usesTLS: Bool = false) {
         self.role = role
         self.applicationProtocol = applicationProtocol
+        self.usesTLS = usesTLS
     }
 }

@@ -85,11 +85,16 @@ public final class GatewayServer: Service {
     }
 
     private func configure(_ connection: Listener.Connection) throws {
+        let usesTLS = connection.owner != nil
+        if !usesTLS {
+            try connection.channel.pipeline.syncOperations.addHandler(WebPageGuard { connection.logRefusal($0) })
+        }
         let handler = GatewayConnection(connection, admit: options.listener.sockets.admit)
         try connection.channel.pipeline.syncOperations.addHandler(handler)
         guard let role = connection.role else { return handler.refuse("the client has no certificate") }
         do {
-            var client = GatewayClient(role: role, applicationProtocol: connection.applicationProtocol)
+            var client = GatewayClient(
+                role: role, applicationProtocol: connection.applicationProtocol, usesTLS: usesTLS)
             client.meter = options.meters.addConnection(connection.channel)
             try gateway.configure(connection.channel, for: client)
         } catch {

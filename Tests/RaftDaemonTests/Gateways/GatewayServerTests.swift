@@ -206,6 +206,31 @@ struct GatewayServerTests {
         }
     }
 
+    /// Answers each read as if it were a request in HTTP, and looks at no header.
+    private final class Careless: ChannelInboundHandler {
+        typealias InboundIn = ByteBuffer
+
+        func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+            context.writeAndFlush(NIOAny(ByteBuffer(string: "HTTP/1.1 204 No Content\r\n\r\n")), promise: nil)
+        }
+    }
+
+    @Test("The daemon refuses the first request of a web page, and the suite finds a gateway that serves a later one")
+    func webPages() async throws {
+        let gateway = Echo(onConnection: { try $0.pipeline.syncOperations.addHandler(Careless()) })
+        var suite = GatewayConformance(
+            Register(), command: { _ in 1 },
+            gateway: { endpoint, _, _ in try GatewayServer(gateway, listeningOn: "tcp:127.0.0.1:\(endpoint.port)") },
+            client: { endpoint, _ in
+                let client = try await LineConnection(to: .init(ipAddress: "127.0.0.1", port: Int(endpoint.port)))
+                _ = await client.next()
+                return .notDone
+            })
+        suite.timeout = .seconds(300)
+        let failure = try #require(await suite.check(only: ["web-pages"]).failures.first)
+        #expect(failure.message.contains("status 204") && "\(failure)".contains("without an Origin"))
+    }
+
     @Test("The conformance suite finds a gateway that does not end an idle connection")
     func idleConnection() async throws {
         var suite = GatewayConformance(

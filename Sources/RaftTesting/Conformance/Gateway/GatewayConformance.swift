@@ -67,7 +67,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
 
     /// All properties, in the order in which they are checked.
     package var properties: [ConformanceProperty] {
-        Self.checks.map(\.property).filter { hasRoles || ![.roles, .commandRoles].contains($0) }
+        Self.checks.map(\.property).filter { hasRoles || ![.roles, .commandRoles, .webPages].contains($0) }
     }
 
     /// Checks every property, and goes on after a failure.
@@ -101,6 +101,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
             (.unknownOutcomes, { try await $0.failures([.unknown]) }),
             (.roles, { try await $0.refusesReader() }),
             (.commandRoles, { try await $0.limitsWriter() }),
+            (.webPages, { try await $0.refusesWebPages() }),
             (.gatewayShutdown, { try await $0.shutdown() }),
         ]
     }

@@ -211,6 +211,25 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         }
     }
 
+    func refusesWebPages() async throws {
+        for isFirstRequest in [true, false] {
+            // A browser cannot reach a gateway that has no port.
+            guard let browser = BrowserConnection(to: endpoint) else { return }
+            addToHistory("connect as a browser")
+            if !isFirstRequest {
+                addToHistory("send a request without an Origin")
+                // A browser uses a connection again only after an answer in HTTP, which other gateways never give.
+                guard case .status = await browser.ask(origin: nil, timeout: suite.timeout / 10) else { return }
+            }
+            addToHistory("send a request with an Origin")
+            switch await browser.ask(origin: "https://other.example", timeout: suite.timeout) {
+            case .status(403), .closed: break
+            case .status(let status): throw failure("the request of a web page got the status \(status), and not 403")
+            case .timedOut: throw failure("the request of a web page was not refused within \(suite.timeout)")
+            }
+        }
+    }
+
     func shutdown() async throws {
         let idle = endpoint.connect()
         defer { if let idle { close(idle) } }

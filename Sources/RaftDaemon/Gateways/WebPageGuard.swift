@@ -1,0 +1,69 @@
+import NIOCore
+
+/// The handler that refuses a connection in clear text if it begins with the request of a web page (rule N3).
+///
+/// Any page can make a browser send a request to a port on loopback. A gateway that does not speak HTTP could take the
+/// body for its own commands, so this handler stands in front of every gateway. It keeps and delays no bytes, and
+/// leaves the pipeline after the first head, or as soon as the bytes are not HTTP/1. Browsers use HTTP/2 only with TLS.
+final class WebPageGuard: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+
+    /// The place in the head of the request.
+    private enum Phase: Equatable {
+        case method, target
+        case version(matched: Int)
+        case name(matched: Int)
+        case restOfLine
+        case passed, refused
+    }
+
+    private static let version = Array("HTTP/1.".utf8)
+    private static let origin = Array("origin:".utf8)
+    private static let reason = "the request has the header Origin: without TLS, web pages may not use this gateway"
+
+    private let logRefusal: (String) -> Void
+    private var phase = Phase.method
+
+    init(logRefusal: @escaping (String) -> Void) { self.logRefusal = logRefusal }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard phase != .refused else { return }
+        for byte in unwrapInboundIn(data).readableBytesView {
+            phase = nextPhase(after: byte)
+            if phase == .refused { return refuse(context) }
+            if phase == .passed { break }
+        }
+        context.fireChannelRead(data)
+        if phase == .passed { context.pipeline.syncOperations.removeHandler(context: context, promise: nil) }
+    }
+
+    private func nextPhase(after byte: UInt8) -> Phase {
+        let space = UInt8(ascii: " ")
+        let newline = UInt8(ascii: "\n")
+        switch phase {
+        case .method: return byte < space ? .passed : byte == space ? .target : .method
+        case .target: return byte < space ? .passed : byte == space ? .version(matched: 0) : .target
+        case .version(let matched):
+            guard byte == Self.version[matched] else { return .passed }
+            return matched + 1 == Self.version.count ? .restOfLine : .version(matched: matched + 1)
+        case .name(let matched):
+            // An empty line ends the head.
+            if byte == newline || byte == UInt8(ascii: "\r") { return .passed }
+            guard byte | 0x20 == Self.origin[matched] else { return .restOfLine }
+            return matched + 1 == Self.origin.count ? .refused : .name(matched: matched + 1)
+        case .restOfLine: return byte == newline ? .name(matched: 0) : .restOfLine
+        case .passed, .refused: return phase
+        }
+    }
+
+    private func refuse(_ context: ChannelHandlerContext) {
+        logRefusal(Self.reason)
+        let body = "{\"message\":\"\(Self.reason)\"}\n"
+        let response =
+            "HTTP/1.1 403 Forbidden\r\nContent-Type: application/json\r\nContent-Length: \(body.utf8.count)\r\n"
+            + "Connection: close\r\n\r\n\(body)"
+        context.writeAndFlush(NIOAny(ByteBuffer(string: response)), promise: nil)
+        // If the connection were closed while the client still sends, it might never receive the response.
+        context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { context.close(promise: nil) }
+    }
+}
