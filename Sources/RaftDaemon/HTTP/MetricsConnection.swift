@@ -93,6 +93,12 @@ final class MetricsConnection: ChannelInboundHandler {
             connection.logRefusal(refusal)
             return answer(.forbidden, refusal + "\n")
         }
+        // Collectors find a node under names that it cannot know. A request without a Host is not from a browser.
+        if path != "/metrics", !request.headers["host"].allSatisfy(server.hosts.allows) {
+            let reason = "the header Host is not a name of this node: use an IP address, or add it to metrics.hosts"
+            connection.logRefusal(reason)
+            return answer(.forbidden, reason + "\n")
+        }
         guard server.beginRequest() else { return answer(.serviceUnavailable, "too many requests: try again later\n") }
         isServed = true
         connection.protectFromEviction()

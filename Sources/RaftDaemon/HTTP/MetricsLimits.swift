@@ -11,6 +11,8 @@ package struct MetricsLimits: Hashable, Sendable {
     /// Whether metrics are served over TCP in clear text, also to other hosts (rule N3). Without certificates,
     /// loopback is always allowed.
     package var allowInsecureTCP = false
+    /// The names under which the page is served, beside those in the node's certificate.
+    var hosts = PageHosts()
 
     package init() {}
 }

@@ -12,6 +12,7 @@ package final class MetricsServer: Sendable {
     let limits: MetricsLimits
     private let eventLoop: any EventLoop
     private let listener: Listener
+    private let certificates: Certificates?
     private let node = Mutex<MetricsSource?>(nil)
     /// The number of requests that count towards `MetricsLimits.maximumRequests`.
     private let requests = Mutex(0)
@@ -23,6 +24,7 @@ package final class MetricsServer: Sendable {
     init(eventLoop: any EventLoop, limits: MetricsLimits, certificates: Certificates? = nil, tracer: RaftTracer) {
         self.eventLoop = eventLoop
         self.limits = limits
+        self.certificates = certificates
         // A new connection may be a probe, which must not fail because others keep their connections open.
         var options = Listener.Options(names: ("a metrics collector", "metrics"), overflow: .evictOldest)
         options.sockets.certificates = certificates
@@ -38,6 +40,9 @@ package final class MetricsServer: Sendable {
 
     /// The node to serve; nil while it starts.
     var source: MetricsSource? { node.withLock { $0 } }
+
+    /// The names under which the page is served. A renewed certificate can change them.
+    var hosts: PageHosts { PageHosts(names: limits.hosts.names + (certificates?.hostNames ?? [])) }
 
     /// Serves a node from now on. Before this call, the answers say that the node is starting.
     func serve(_ source: MetricsSource) { node.withLock { $0 = source } }

@@ -173,6 +173,7 @@ package final class DaemonNode: Service {
         guard !configuration.metricsListen.isEmpty else { return nil }
         var limits = MetricsLimits()
         limits.allowInsecureTCP = configuration.metricsAllowInsecureTCP
+        limits.hosts = PageHosts(configuration)
         let server = MetricsServer(
             eventLoop: threads.makeEventLoop(), limits: limits, certificates: context.certificates,
             tracer: context.tracer)

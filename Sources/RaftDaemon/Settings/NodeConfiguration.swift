@@ -33,6 +33,8 @@ package struct NodeConfiguration: Sendable {
     package var metricsListen: [String]
     /// Whether metrics are served over TCP in clear text, also to other hosts (rule N3).
     package var metricsAllowInsecureTCP: Bool
+    /// Further host names under which the page for operators is served.
+    package var metricsHosts: [String]
     /// The time between two reports to the backend of swift-metrics, in nanoseconds.
     package var metricsInterval: UInt64
     /// The files with which the node proves its identity over TCP; nil if the settings have none.
@@ -133,6 +135,7 @@ extension NodeConfiguration {
         clientsDrain = try settings.duration("clients.drain")
         metricsListen = try settings.list("metrics.listen")
         metricsAllowInsecureTCP = try settings.boolean("metrics.allowInsecureTCP")
+        metricsHosts = try settings.list("metrics.hosts")
         metricsInterval = try settings.duration("metrics.interval")
         tls = try Self.tls(settings)
         tlsMaximumAge = try settings.duration("tls.maximumAge")

@@ -148,6 +148,12 @@ extension ConfigurationTable {
                 summary: "Serve metrics over TCP in clear text, also to other hosts, and also if the node has "
                     + "certificates"),
             SettingKey(
+                "metrics.hosts",
+                .list("a list of host names, such as raft.example.org") {
+                    PageHosts.isValid($0) ? nil : "is not a valid host name without a scheme and a port"
+                }, default: [],
+                summary: "Further names under which browsers may open the page for operators, such as that of a proxy"),
+            SettingKey(
                 "metrics.interval", .duration(in: .milliseconds(100)...hour), default: "10s",
                 summary: "The time between two reports to the backend of swift-metrics, if the program has one"),
             SettingKey(

@@ -102,6 +102,12 @@ struct CertificateFields: Equatable, Sendable {
     var subject: ArraySlice<UInt8>? { body?.subject }
     var key: ArraySlice<UInt8>? { body?.key }
 
+    /// The DNS names among the subject's alternative names.
+    var hostNames: [String] {
+        certificate._subjectAlternativeNames().filter { $0.nameType == .dnsName }
+            .map { String(decoding: $0.contents, as: UTF8.self) }
+    }
+
     var fingerprint: KeyFingerprint { KeyFingerprint(ofKey: key ?? []) }
 
     private func find<Value>(_ oid: ASN1ObjectIdentifier, _ decode: (Certificate.Extension) throws -> Value) -> Value? {

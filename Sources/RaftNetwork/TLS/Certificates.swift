@@ -72,6 +72,9 @@ package final class Certificates: Sendable {
     /// The owner of the certificate.
     package var identity: CertifiedIdentity { state.withLock { $0.loaded.identity } }
 
+    /// The DNS names in the certificate.
+    package var hostNames: [String] { state.withLock { $0.loaded.hostNames } }
+
     /// The time until the first certificate expires that is in use: this process's own, or that of an authority.
     /// Negative after that.
     package var timeToExpiry: Duration {

@@ -10,6 +10,7 @@ import Synchronization
 struct LoadedCertificates: Sendable {
     let contents: FileContents
     let identity: CertifiedIdentity
+    let hostNames: [String]
     /// One line that says why two ends with these files would refuse each other at any time; nil if they would not.
     let defect: String?
     private let file: String
@@ -69,6 +70,7 @@ struct LoadedCertificates: Sendable {
         }
         self.contents = contents
         self.identity = identity
+        hostNames = leaf.hostNames
         self.authorities = authorities
         self.client = client
         self.server = server
@@ -240,6 +242,7 @@ private struct AbsentKey: NIOSSLCustomPrivateKey, Hashable {
 struct LoadedCertificates: Sendable {
     let contents: FileContents
     let identity: CertifiedIdentity
+    let hostNames: [String]
     let defect: String?
     let expiries: [Expiry]
     private let never: Never

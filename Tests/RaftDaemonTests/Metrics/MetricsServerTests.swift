@@ -137,6 +137,28 @@ struct MetricsServerTests {
         }
     }
 
+    @Test("The page and its data are served only under the node's names, and the rest under any (N3)")
+    func hosts() async throws {
+        let yaml = "node: { id: 1, data: /d }\nmembers: ['1=unix:/a']"
+        #expect(throws: ConfigurationError.self) { try load(yaml, settings: ["metrics.hosts=proxy.example:80"]) }
+        var configuration = try load(yaml, settings: ["metrics.hosts=Proxy.example,*.pods.example"])
+        configuration.advertise = ["tcp:one.example:7101"]
+        var limits = MetricsLimits()
+        limits.hosts = PageHosts(configuration)
+        limits.maximumRequests = 100
+        let own = ["10.0.0.1", "[::1]:80", "LOCALHOST:1", "one.example.:9464", "proxy.example", "a.pods.example"]
+        let foreign = ["other.example", "127.0.0.1.other.example", "localhost.example", "a.b.pods.example", "[a]"]
+        try await withServer(limits) { address in
+            for host in own + foreign {
+                let statuses = try ["/", "/cluster.json", "/metrics", "/livez"].map { path in
+                    let answer = try PlainSocket.ask("HEAD \(path) HTTP/1.1\r\nHost: \(host)\r\n\r\n", at: address)
+                    return Int(answer?.head.dropFirst(9).prefix(3) ?? "") ?? 0
+                }
+                #expect(statuses == (own.contains(host) ? [200, 200, 200, 200] : [403, 403, 200, 200]), "\(host)")
+            }
+        }
+    }
+
     @Test("The page may run only its own script and style, by a nonce that is new each time")
     func page() async throws {
         try await withServer { address in
