@@ -94,6 +94,15 @@ struct UpgradeTests {
         GRDBMachine(Library(), at: directory.path + "/state")
     }
 
+    @Test("The application names the version and the role that a command needs (C10, N3)")
+    func needs() throws {
+        enum Plain: Release {}
+        typealias Machine = GRDBMachine<Library<Plain>>
+        let needs = try Machine.encoded(.rate).withUnsafeBytes { try Machine._needs(ofEncoded: $0) }
+        #expect(needs.version == 2 && needs.role == .operate)
+        #expect(Machine.role(of: .add(1)) == .write)
+    }
+
     /// Returns a cluster that uses version 1, and has two authors.
     private func cluster<Kind: Release>(_ kind: Kind.Type) async throws -> TestCluster<GRDBMachine<Library<Kind>>> {
         let first = TestCluster(store(First.self))

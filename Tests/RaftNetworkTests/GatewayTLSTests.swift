@@ -2,6 +2,7 @@
 import Glibc
 import Logging
 import NIOCore
+import NIOPosix
 import NIOSSL
 import RaftKeyValue
 import TestHelpers
@@ -85,6 +86,24 @@ struct GatewayTLSTests {
     }
 
     private var refusals: String { sink.events(of: .clientRefused).map(\.message).joined(separator: "\n") }
+
+    @Test("With TLS, a request with an Origin reaches the gateway")
+    func origin() async throws {
+        try await run { _ in
+            let client = try await connect("client-read")
+            try await client.channel.writeAndFlush(ByteBuffer(string: "GET / HTTP/1.1\nOrigin: null\n"))
+            for line in ["read none", "GET / HTTP/1.1", "Origin: null"] { #expect(await client.next() == line) }
+        }
+    }
+
+    @Test("The page for operators is served under the names in the node's own certificate")
+    func hostNames() throws {
+        let files = try #require(try configuration().tls)
+        let server = MetricsServer(
+            eventLoop: MultiThreadedEventLoopGroup.singleton.next(), limits: MetricsLimits(),
+            certificates: try Certificates(files), tracer: .silent)
+        #expect(server.hosts.allows("raft.example.org:9464") && !server.hosts.allows("two.example.org"))
+    }
 
     @Test("The gateway gets the role of each client, and the protocol that ALPN has chosen, before any byte (N3)")
     func roleAndProtocol() async throws {

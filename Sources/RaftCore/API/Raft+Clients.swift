@@ -43,7 +43,8 @@ extension Raft {
         do throws(RaftError) {
             host.mailbox.post(
                 proposal: CallbackProposal(
-                    payload: payload, version: try check(payload, as: call, role: role), session: call.map { .call($0) },
+                    payload: payload, version: try check(payload, as: call, role: role),
+                    session: call.map { .call($0) },
                     trace: trace, isRemote: isRemote || call != nil, completion: completion))
         } catch {
             completion(.failure(error))

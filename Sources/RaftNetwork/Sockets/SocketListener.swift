@@ -92,7 +92,8 @@ package enum SocketListener {
         if options.waitsForFirstBytes, !isUnix {
             var seconds: CInt = 3
             // The listener also works without this.
-            _ = setsockopt(descriptor, CInt(IPPROTO_TCP), TCP_DEFER_ACCEPT, &seconds, socklen_t(MemoryLayout<CInt>.size))
+            _ = setsockopt(
+                descriptor, CInt(IPPROTO_TCP), TCP_DEFER_ACCEPT, &seconds, socklen_t(MemoryLayout<CInt>.size))
         }
         let allowed = options.allowedUserIDs
         let acceptingLoop = eventLoops.next()

@@ -8,7 +8,8 @@ struct EncodedCalls: Sendable {
 
     /// Proposes an encoded command, and calls back with its encoded output.
     let propose:
-        @Sendable ([UInt8], SessionCall?, ClientRole, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion) -> Void
+        @Sendable ([UInt8], SessionCall?, ClientRole, TraceContext?, @escaping CallbackProposal<[UInt8]>.Completion) ->
+            Void
     /// Calls back with a copy of the state machine. Where only the leader may answer, the other nodes of a daemon
     /// name it. An embedded node asks it, as for the reads of its own program.
     let read: @Sendable (ReadGuarantee, TraceContext?, ReaderPool.Client, @escaping ReadCompletion) -> Void

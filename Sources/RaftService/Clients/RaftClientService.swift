@@ -33,7 +33,9 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
         completion: @escaping @Sendable (Result<(output: [UInt8], index: LogIndex), RaftError>) -> Void
     ) {
         // Decoding a large command takes long, and the driver has other work.
-        if command.count > 1 << 16, decoder.schedule({ [calls] in calls.propose(command, call, role, trace, completion) }) {
+        if command.count > 1 << 16,
+            decoder.schedule({ [calls] in calls.propose(command, call, role, trace, completion) })
+        {
             return
         }
         calls.propose(command, call, role, trace, completion)

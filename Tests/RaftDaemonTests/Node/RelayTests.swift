@@ -157,17 +157,19 @@ struct RelayTests {
             .setLimits(KeyValueLimits(sizeBytes: 0)), .tick,
             .publish(GatewayAddresses(node: 1, addresses: ["https://other.example:2379"])),
         ]
-        for usesSession in [false, true] {
-            let writer = cluster.client(role: "write", usesSession: usesSession)
-            let admin = cluster.client(usesSession: usesSession)
-            for command in try commands.map({ try $0.encoded() }) {
-                let error = await #expect(throws: RaftError.self) { try await writer.propose(command) }
+        let writer = cluster.client(role: "write")
+        let session = writer.makeSession()
+        let admin = cluster.client()
+        for command in try commands.map({ try $0.encoded() }) {
+            let plain = await #expect(throws: RaftError.self) { try await writer.propose(command) }
+            let inSession = await #expect(throws: RaftError.self) { try await session.propose(command) }
+            for error in [plain, inSession] {
                 #expect(error?.outcome == .rejected && error?.message.contains("needs the role operate") == true)
-                _ = try await admin.propose(command)
             }
-            _ = try await writer.propose(try KeyValueCommand.delete(key: [1]).encoded())
-            for client in [writer, admin] { await client.close() }
+            _ = try await admin.propose(command)
         }
+        _ = try await session.propose(try KeyValueCommand.delete(key: [1]).encoded())
+        for client in [writer, admin] { await client.close() }
         await cluster.shutdown()
     }
     #endif

@@ -4,7 +4,8 @@ extension ConformanceProperty {
     package static let commandCodec = ConformanceProperty(
         "command-codec", "A command that is encoded and decoded has the same bytes again, wherever they lie in memory.")
     package static let decoding = ConformanceProperty(
-        "decoding", "A decoded command, its role and its version depend on its bytes alone. No input crashes the decoder.",
+        "decoding",
+        "A decoded command, its role and its version depend on its bytes alone. No input crashes the decoder.",
         rules: "C7")
     package static let equalOutputs = ConformanceProperty(
         "equal-outputs", "The same commands give the same outputs on every node.")
