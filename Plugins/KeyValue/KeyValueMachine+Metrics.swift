@@ -1,24 +1,47 @@
 public import RaftCore
 
 extension KeyValueMachine {
-    /// The numbers of ``status``, as gauges whose names begin with `keyvalue_`.
+    /// The numbers of ``status``, as gauges whose names begin with `keyvalue_`. A store that is full, or nearly so,
+    /// reports a problem.
     public var metrics: [StateMachineMetric] {
         let status = status
-        func gauge(_ name: String, _ value: some BinaryInteger, meaning: String) -> StateMachineMetric {
-            StateMachineMetric("keyvalue_" + name, Double(value), meaning: meaning)
+        let limit = status.limits.sizeBytes > 0 ? status.limits.sizeBytes : nil
+        func gauge(
+            _ name: String, _ value: some BinaryInteger, meaning: String, figure: StateMachineMetric.Figure? = nil,
+            problem: RaftProblem? = nil
+        ) -> StateMachineMetric {
+            StateMachineMetric("keyvalue_" + name, Double(value), meaning: meaning, figure: figure, problem: problem)
         }
         return [
-            gauge("keys", status.keys, meaning: "Keys at the present revision"),
-            gauge("leases", status.leases, meaning: "Leases that have not ended"),
+            gauge("keys", status.keys, meaning: "Keys at the present revision", figure: .init("keys")),
+            gauge("leases", status.leases, meaning: "Leases that have not ended", figure: .init("leases")),
             gauge("revision", status.revision, meaning: "The present revision"),
             gauge(
                 "compacted_revision", status.compactedRevision,
                 meaning: "The oldest revision that can be read and watched, 0 if nothing was compacted"),
-            gauge("size_bytes", status.bytes, meaning: "Size of keys, history and leases, as the limit counts it"),
+            gauge(
+                "size_bytes", status.bytes, meaning: "Size of keys, history and leases, as the limit counts it",
+                figure: .init("size", limit: limit, isInMemory: true), problem: status.problem),
             StateMachineMetric(
-                "keyvalue_size_limit_bytes", status.limits.sizeBytes > 0 ? Double(status.limits.sizeBytes) : .infinity,
+                "keyvalue_size_limit_bytes", limit.map { Double($0) } ?? .infinity,
                 meaning: "Size above which puts and grants are refused, +Inf without a limit"),
             gauge("history_bytes", status.historyBytes, meaning: "Size of replaced and deleted versions"),
         ]
+    }
+}
+
+extension KeyValueStatus {
+    fileprivate var problem: RaftProblem? {
+        let advice = "delete keys, or raise the limit with raftctl store limits --size"
+        if isOverLimit {
+            return RaftProblem(
+                "the key-value store is full, and refuses puts and new leases", advice: advice, severity: .critical)
+        }
+        // The history does not count, because the store compacts it when it needs the room.
+        let present = bytes - historyBytes
+        guard limits.sizeBytes > 0, present > limits.sizeBytes - limits.sizeBytes / 5 else { return nil }
+        return RaftProblem(
+            "the key-value store is nearly full: its keys take \(present * 100 / limits.sizeBytes)% of its limit",
+            advice: advice)
     }
 }

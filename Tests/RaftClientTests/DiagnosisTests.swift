@@ -288,7 +288,7 @@ struct DiagnosisTests {
         report.refusals.through = 14
         report.refusals.indexes = [11, 13]
         report.refusalDifference = RefusalDifference(index: 11, refusedBy: 2, appliedBy: 3)
-        report.machineProblems = [StateMachineProblem("wrong", advice: "repair it")]
+        report.problems = [ReportedProblem(RaftProblem("wrong", advice: "repair it"), of: .stateMachine)]
         let view = ClusterView(own: report, others: [MemberReport(Samples.status, state: .ready)])
         #expect(try WireJSON.decode(ClusterView.self, from: WireJSON.encode(view)) == view)
         let bytes = WireJSON.encode(report)

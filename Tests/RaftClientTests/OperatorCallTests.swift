@@ -85,8 +85,9 @@ struct OperatorCallTests {
         report.digests = [IndexedDigest(index: 7, digest: .value(hash: 8))]
         #expect(
             text(report) == """
-                {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7}],"hasCommittedInTerm":true,\
-                "installedSnapshots":0,"isDiskStalled":false,"lost":[{"node":2,"silence":4000}],"machineProblems":[],\
+                {"commitTimes":[],"digests":[{"digest":{"value":{"hash":8}},"index":7}],"figures":[],\
+                "hasCommittedInTerm":true,\
+                "installedSnapshots":0,"isDiskStalled":false,"lost":[{"node":2,"silence":4000}],"problems":[],\
                 "programVersion":1,"reads":0,"refusals":{"after":0,"indexes":[],"through":0},"state":"ready",\
                 "stateDiffers":false,"status":{"appliedIndex":9,\
                 "cluster":{"high":72623859790382856,"low":1230066625199609624},"clusterName":"demo","commitIndex":10,\

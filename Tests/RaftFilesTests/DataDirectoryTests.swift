@@ -66,6 +66,13 @@ struct DataDirectoryTests {
             fclose(file)
         }
         #expect(MemoryLimits.lowestLimit(ofCgroups: ["3:cpu:/c", cgroup], under: root) == 500)
+        let file = try #require(fopen("\(root)\(mount)/a/memory.stat", "w"))
+        let version1 = "rss 1\nshmem 1\ntotal_cache 300\ntotal_rss 70\ntotal_rss_huge 9\ntotal_shmem 5\n"
+        fputs(mount.isEmpty ? "anon 70\nfile 300\nshmem 5\nanon_thp 9\n" : version1, file)
+        fclose(file)
+        #expect(
+            MemoryLimits.usage(ofCgroups: [cgroup], under: root).last == .init(name: "its cgroup", used: 75, limit: 500)
+        )
     }
 
     @Test("A lack of descriptors or memory is not blamed on the file that is read (D3)")

@@ -106,15 +106,18 @@ tests:
           - { labels: '{alertname="RaftStateDiffers", job="raftd", instance="a"}', value: 1 }
           - { labels: '{alertname="RaftCertificateExpires", job="raftd", instance="a"}', value: 1 }
 
-  - name: only a store that is near its limit fires
+  - name: a problem fires once for its cluster, and a notice does not
     interval: 1m
     input_series:
       - *up
-      - { series: 'keyvalue_size_bytes{job="raftd", instance="a"}', values: 81x12 }
-      - { series: 'keyvalue_size_limit_bytes{job="raftd", instance="a"}', values: 100x12 }
-      - { series: 'keyvalue_size_bytes{job="raftd-small", instance="b"}', values: 79x12 }
-      - { series: 'keyvalue_size_limit_bytes{job="raftd-small", instance="b"}', values: 100x12 }
+      - { series: 'raft_problems{job="raftd", instance="a", source="stateMachine", severity="critical"}', values: 1x12 }
+      - { series: 'raft_problems{job="raftd", instance="b", source="stateMachine", severity="critical"}', values: 1x12 }
+      - { series: 'raft_problems{job="raftd", instance="a", source="memory", severity="warning"}', values: 1x12 }
+      - { series: 'raft_problems{job="raftd", instance="a", source="gateway", severity="warning"}', values: 0x12 }
+      - { series: 'raft_problems{job="raftd", instance="a", source="gateway", severity="notice"}', values: 1x12 }
     promql_expr_test:
       - expr: *firing
         eval_time: 11m
-        exp_samples: [{ labels: '{alertname="RaftStoreAlmostFull", job="raftd"}', value: 1 }]
+        exp_samples:
+          - { labels: '{alertname="RaftCriticalProblem", job="raftd"}', value: 1 }
+          - { labels: '{alertname="RaftProblem", job="raftd"}', value: 1 }

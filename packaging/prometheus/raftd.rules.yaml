@@ -105,10 +105,19 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days"
           description: Renew it. The node loads the new file by itself.
 
-      - alert: RaftStoreAlmostFull
-        expr: max by (job) (keyvalue_size_bytes / keyvalue_size_limit_bytes) > 0.8
-        for: 10m
+      # Without the label instance, because all members report a problem of their state, such as a full store.
+      - alert: RaftCriticalProblem
+        expr: max by (job, source) (raft_problems{severity="critical"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Calls to {{ $labels.job }} fail because of a problem ({{ $labels.source }})"
+          description: The store may be full. raftctl status names the problem, and what helps.
+
+      - alert: RaftProblem
+        expr: max by (job, source) (raft_problems{severity="warning"}) > 0
+        for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The key-value store of {{ $labels.job }} is almost at its limit"
-          description: Delete keys, or raise the limit with raftctl store limits.
+          summary: "{{ $labels.job }} reports a problem ({{ $labels.source }})"
+          description: The store, a gateway or the memory may be near its limit. raftctl status names the problem, and what helps.

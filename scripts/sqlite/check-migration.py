@@ -73,7 +73,7 @@ with Services("migration-check", NODES, pathlib.Path(sys.argv[1]).resolve()) as 
     wait_for_writes(1)
 
     upgrade("typo")
-    wait_for_status(*(f"node {node}: the cluster cannot use version 2" for node in NODES), "no such table: autor")
+    wait_for_status("nodes 1, 2, 3: the cluster cannot use version 2", "no such table: autor")
     upgrade("first")
     wait_for_status("is healthy")
     print("a migration with a typo was not run, and the former release has returned")

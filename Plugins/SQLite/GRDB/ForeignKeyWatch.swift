@@ -26,7 +26,7 @@ final class ForeignKeyWatch: Sendable {
     func suspect() { state.withLock { $0.due = .now } }
 
     /// Returns the result of the last check, and starts the next one if it is due.
-    func problem() -> StateMachineProblem? {
+    func problem() -> RaftProblem? {
         let findings = state.withLock { state in
             if let due = state.due, due <= .now, !state.isChecking {
                 state.due = nil
@@ -36,7 +36,7 @@ final class ForeignKeyWatch: Sendable {
             return state.findings
         }
         guard !findings.isEmpty else { return nil }
-        return StateMachineProblem(
+        return RaftProblem(
             "a migration has left violations of foreign keys: " + findings.joined(separator: "; "),
             advice: "repair them with commands or another migration; PRAGMA foreign_key_check lists the rows")
     }

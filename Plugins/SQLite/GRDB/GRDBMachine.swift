@@ -44,7 +44,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     private var tracer = RaftTracer.silent
     private let foreignKeys: ForeignKeyWatch
     /// The reason why `usableVersion` is not the latest one.
-    private let blockedUpgrade = Mutex<StateMachineProblem?>(nil)
+    private let blockedUpgrade = Mutex<RaftProblem?>(nil)
 
     /// Creates a store. The node opens or creates the database when it starts.
     /// - Parameters:
@@ -73,7 +73,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     public static func role(of command: Command) -> ClientRole { Machine.role(of: command) }
     public static func freesRoom(_ command: Command) -> Bool { Machine.freesRoom(command) }
     public var metrics: [StateMachineMetric] { database.metrics }
-    public var problems: [StateMachineProblem] {
+    public var problems: [RaftProblem] {
         [blockedUpgrade.withLock { $0 }, foreignKeys.problem()].compactMap { $0 }
     }
 
@@ -212,7 +212,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
                 usable = version
             }
         } catch {
-            let problem = StateMachineProblem(
+            let problem = RaftProblem(
                 "the cluster cannot use version \(usable + 1), because its trial on an empty copy of the schema "
                     + "ended with an error: \(error)",
                 advice: error is StorageError

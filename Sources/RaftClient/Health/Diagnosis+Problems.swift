@@ -7,15 +7,10 @@ extension Diagnosis {
         package enum Kind: String, Sendable {
             case notMember, noQuorum, noLeader, unreachable, noReport, stopped, halted, diskFull, diskLow
             case diskStalled, stateDiffers, lostData, snapshot, lagging, changing, wrongAddress, version
-            case refusalsDiffer, stateMachine
+            case refusalsDiffer, stateMachine, gateway, memory
         }
 
-        /// The urgency of a problem, the highest first.
-        package enum Severity: String, CaseIterable, Sendable {
-            case critical, warning
-            /// The cluster is healthy in spite of it.
-            case notice
-        }
+        package typealias Severity = RaftProblem.Severity
 
         package let kind: Kind
         package let severity: Severity
@@ -114,11 +109,7 @@ extension Diagnosis {
                 advice: "check the disk on its host; the node resumes by itself when the write ends",
                 run: "journalctl --dmesg --pager-end")
         }
-        for problem in report.machineProblems {
-            add(
-                .stateMachine, .warning, saying: "node \(id): \(problem.message)", advice: problem.advice,
-                run: Problem.watch)
-        }
+        found += reportedProblems(of: row)
         // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
         if report.stateDiffers, report.refusalDifference == nil {
             add(
@@ -154,6 +145,29 @@ extension Diagnosis {
         default: break
         }
         return found
+    }
+
+    /// Returns the problems that a member names itself. All members have the same state, so a problem of the state
+    /// machine appears only once, in the words of the first member that has it.
+    private func reportedProblems(of row: Row) -> [Problem] {
+        func named(by row: Row) -> ArraySlice<ReportedProblem> {
+            guard row.silence == nil, let report = row.report else { return [] }
+            return report.problems.prefix(ReportedProblem.maximumCount * ReportedProblem.Source.allCases.count)
+        }
+        return named(by: row).compactMap { problem in
+            let kind: Problem.Kind =
+                switch problem.source {
+                case .stateMachine: .stateMachine
+                case .gateway: .gateway
+                case .memory: .memory
+                }
+            let rows = kind == .stateMachine ? members.filter { named(by: $0).contains(where: problem.matches) } : [row]
+            guard rows.first?.id == row.id else { return nil }
+            return Problem(
+                kind: kind, severity: problem.severity, node: rows.count == 1 ? row.id : nil,
+                message: "node\(rows.count == 1 ? "" : "s") \(Self.list(rows.map(\.id))): \(problem.message)",
+                advice: problem.advice, command: Problem.watch)
+        }
     }
 
     /// The problems that concern no single member.

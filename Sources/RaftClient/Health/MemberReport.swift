@@ -51,8 +51,10 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var refusals = RefusedEntries()
     /// The first difference that it has found between its refusals and those of another member (rule C7).
     package var refusalDifference: RefusalDifference?
-    /// The problems that its state machine names.
-    package var machineProblems: [StateMachineProblem] = []
+    /// The problems of its state machine, its gateways and its memory.
+    package var problems: [ReportedProblem] = []
+    /// The figures of its state machine.
+    package var figures: [ReportedFigure] = []
     /// The latest digests of its state, oldest first (rule C16).
     package var digests: [IndexedDigest] = []
 
@@ -64,6 +66,56 @@ package struct MemberReport: Hashable, Codable, Sendable {
     /// Returns the member's digest at an entry, or the reason why it has none.
     package func digest(at index: LogIndex) -> StateDigest {
         digests.first { $0.index == index }?.digest ?? status.reasonForNoDigest(at: index)
+    }
+}
+
+/// A problem that a member puts into words itself, because its status does not show it.
+package struct ReportedProblem: Hashable, Codable, Sendable {
+    package enum Source: String, CaseIterable, Codable, Sendable {
+        case stateMachine, gateway, memory
+
+        /// Decodes a source. One of a later release must not make the report unreadable.
+        package init(from decoder: any Decoder) throws {
+            self = Self(rawValue: try String(from: decoder)) ?? .stateMachine
+        }
+    }
+
+    package let source: Source
+    package let severity: RaftProblem.Severity
+    package let message: String
+    package let advice: String
+
+    /// The number of problems that a member reports for each source.
+    package static let maximumCount = 4
+
+    package init(_ problem: RaftProblem, of source: Source) {
+        self.source = source
+        severity = problem.severity
+        message = String(decoding: problem.message.utf8.prefix(RaftProblem.maximumTextBytes), as: UTF8.self)
+        advice = String(decoding: problem.advice.utf8.prefix(RaftProblem.maximumTextBytes), as: UTF8.self)
+    }
+
+    /// Returns whether both are one problem, at different times or on different members.
+    package func matches(_ other: Self) -> Bool {
+        source == other.source && severity == other.severity && advice == other.advice
+    }
+}
+
+/// A number that describes the state of a member, such as its size.
+package struct ReportedFigure: Hashable, Codable, Sendable {
+    package let name: String
+    package let value: UInt64
+    package let limit: UInt64?
+    /// `bytes` or `count`.
+    package let unit: String
+
+    /// Creates the figure of a metric; nil if it has none, or if its value is negative or not finite.
+    package init?(_ metric: StateMachineMetric) {
+        guard let figure = metric.figure, let value = UInt64(exactly: metric.value.rounded()) else { return nil }
+        name = String(decoding: figure.name.utf8.prefix(100), as: UTF8.self)
+        self.value = value
+        limit = figure.limit.map { UInt64(clamping: $0) }
+        unit = metric.name.hasSuffix("_bytes") ? "bytes" : "count"
     }
 }
 

@@ -28,7 +28,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package let isStored: Bool
     let openBackups = BackupPlace.Count()
     /// Returns the problems of a state on disk. Any thread may call it.
-    package let machineProblems: @Sendable () -> [StateMachineProblem]
+    package let machineProblems: @Sendable () -> [RaftProblem]
     private let termination: Termination
     private let isShuttingDown = Atomic<Bool>(false)
     /// The end of the first call of ``shutdown()``.

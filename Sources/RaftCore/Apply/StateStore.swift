@@ -77,7 +77,7 @@ package final class StateStore: @unchecked Sendable {
     package func usableVersion() -> Int { max(1, min(machine.usableVersion(), type(of: machine).version)) }
 
     /// The problems of the state machine. Any thread may read them.
-    package var problems: [StateMachineProblem] { machine.problems }
+    package var problems: [RaftProblem] { machine.problems }
 
     /// Replaces the state with that of a snapshot.
     func install(_ source: SnapshotSource, as state: FrameworkState) throws {

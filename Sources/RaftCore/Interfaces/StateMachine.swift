@@ -106,10 +106,10 @@ public protocol StateMachine: StateMachineCodec {
 
     // MARK: Metrics
 
-    /// The state machine's own metrics, which the node publishes with its metrics. Default: none.
+    /// The state machine's own metrics, with the figures and problems that operators see. Default: none.
     ///
-    /// Read between two commands, and only for a report, so it must be fast. A state machine that has none in its
-    /// initial state is not asked again.
+    /// Read between two commands, about once a second, so it must be fast. A state machine that has none in its initial
+    /// state is not asked again.
     var metrics: [StateMachineMetric] { get }
 
     // MARK: Snapshots

@@ -70,9 +70,10 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
     /// The problems that an operator should know of, although the state machine works. Default: none.
     ///
-    /// `raftctl status` shows the first four as warnings. They are read about once a second, also after ``close()``,
-    /// and that must not block. They are not replicated, so no result of a command may depend on them.
-    var problems: [StateMachineProblem] { get }
+    /// They are read about once a second, also after ``close()``, and that must not block. They are not replicated, so
+    /// no result of a command may depend on them. For a problem that the state shows, use
+    /// ``StateMachineMetric/problem``.
+    var problems: [RaftProblem] { get }
 
     // MARK: Room on the disk
 
@@ -96,7 +97,7 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 extension StoredStateMachine {
     public static var library: String? { nil }
     public func usableVersion() -> Int { Self.version }
-    public var problems: [StateMachineProblem] { [] }
+    public var problems: [RaftProblem] { [] }
     public static func freesRoom(_ command: Command) -> Bool { false }
     public func measureDisk() -> DiskSpace? { nil }
     public func releaseSpace() {}
@@ -104,19 +105,6 @@ extension StoredStateMachine {
     /// Returns whether an encoded command frees room. The driver's queue decodes it, so it must be small.
     func freesRoom(encoded command: [UInt8]) -> Bool {
         command.count <= 64 << 10 && (try? command.withUnsafeBytes(Self.decodeCommand)).map(Self.freesRoom) == true
-    }
-}
-
-/// A problem that a ``StoredStateMachine`` shows to operators.
-public struct StateMachineProblem: Hashable, Codable, Sendable {
-    /// The description of what is wrong, in one line.
-    public var message: String
-    /// The step that helps, in one line.
-    public var advice: String
-
-    public init(_ message: String, advice: String) {
-        self.message = message
-        self.advice = advice
     }
 }
 

@@ -146,3 +146,17 @@ extension GatewayServer: MeteredGateway {
         return (counts.map(\.calls).reduce(0, &+), counts.flatMap(\.errors.values).reduce(0, &+))
     }
 }
+
+extension GatewayServer: ProblemReporter {
+    /// The gateway's own problems, and a warning while it has nine tenths of the connections that it may have.
+    public var problems: [RaftProblem] {
+        let own = (gateway as? any ProblemReporter)?.problems ?? []
+        let (used, limit) = listener.slots
+        guard used >= limit - limit / 10 else { return own }
+        let crowded = RaftProblem(
+            "\(used) of \(limit) connections are in use" + (used >= limit ? ", so new clients are refused" : ""),
+            advice: "close idle clients, or raise gateways.\(options.name).maximumConnections and the limit of open "
+                + "files")
+        return [crowded] + own
+    }
+}

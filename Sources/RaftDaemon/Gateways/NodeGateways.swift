@@ -36,6 +36,15 @@ struct NodeGateways: Sendable {
         for (meters, hasListener) in meters { metrics.addSource { meters.add(to: &$0, withConnections: hasListener) } }
     }
 
+    /// The problems of all gateways, each with the name of its gateway.
+    var problems: [RaftProblem] {
+        services.flatMap { name, service in
+            ((service as? any ProblemReporter)?.problems ?? []).map {
+                RaftProblem("gateway \(name): \($0.message)", advice: $0.advice, severity: $0.severity)
+            }
+        }
+    }
+
     /// Closes the sockets of gateways whose services have not run. Idempotent.
     func stopListening() async {
         for case (_, let server as GatewayServer) in services { await server.stopListening() }

@@ -123,7 +123,12 @@ struct ClusterHistory {
 
 extension Diagnosis.Problem {
     /// Returns whether both are the same problem at different times.
-    fileprivate func continues(_ other: Self) -> Bool { kind == other.kind && node == other.node }
+    fileprivate func continues(_ other: Self) -> Bool {
+        guard kind == other.kind else { return false }
+        guard kind == .stateMachine || kind == .gateway else { return node == other.node }
+        // A plugin may have several problems. Members notice one of their state at different times.
+        return severity == other.severity && advice == other.advice && (kind == .stateMachine || node == other.node)
+    }
 
     /// Returns whether the problem may go on although the diagnosis no longer names it, because of a worse one.
     fileprivate func isHidden(in row: Diagnosis.Row) -> Bool {
@@ -136,6 +141,7 @@ extension Diagnosis.Problem {
 
     /// The event for the end of the problem; nil if another event tells of it.
     fileprivate var resolution: String? {
+        if kind == .stateMachine || kind == .gateway { return "no longer reported by \(message)" }
         guard let node else { return kind == .noQuorum ? "the quorum is back" : nil }
         return switch kind {
         case .unreachable, .noReport, .wrongAddress: "node \(node) is reachable again"
@@ -149,7 +155,8 @@ extension Diagnosis.Problem {
         case .lostData: "node \(node) takes part again"
         case .lagging: "node \(node) has caught up"
         case .snapshot, .noQuorum, .changing, .version: nil
-        case .refusalsDiffer, .stateMachine: nil
+        case .memory: "node \(node) has enough memory again"
+        case .refusalsDiffer, .stateMachine, .gateway: nil
         }
     }
 }

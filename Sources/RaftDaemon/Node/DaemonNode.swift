@@ -46,6 +46,7 @@ package final class DaemonNode: Service {
         self.servers = servers
         self.reporter = reporter
         self.threads = threads
+        service.metrics.health.setGatewayProblems { [gateways = servers.gateways] in gateways.problems }
     }
 
     var metrics: NodeMetrics { service.metrics }

@@ -1,7 +1,41 @@
 import Glibc
 
 /// The limits of the memory that this process may use.
-enum MemoryLimits {
+package enum MemoryLimits {
+    /// One limit, and the bytes that count for it.
+    package struct Usage: Hashable, Sendable {
+        /// The name of the limit for people.
+        package let name: String
+        package let used: UInt64
+        package let limit: UInt64
+
+        package init(name: String, used: UInt64, limit: UInt64) {
+            self.name = name
+            self.used = used
+            self.limit = limit
+        }
+    }
+
+    /// Measures the use of each limit that is set: those of the cgroup and its parents, and that of `ulimit -d`.
+    package static func measure() -> [Usage] {
+        let cgroups = usage(ofCgroups: lines(of: "/proc/self/cgroup"), under: "/sys/fs/cgroup")
+        var limit = rlimit()
+        guard getrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit) == 0, limit.rlim_cur != .max else {
+            return cgroups
+        }
+        let used = sum(of: ["VmData:"], in: "/proc/self/status") &* 1024
+        return cgroups + [Usage(name: "ulimit -d", used: used, limit: UInt64(limit.rlim_cur))]
+    }
+
+    /// Measures the cgroups that have a limit. The page cache does not count, because the kernel takes it back.
+    static func usage(ofCgroups cgroups: [String], under root: String) -> [Usage] {
+        // Version 1 shows a number near 2^63 if there is no limit.
+        limits(ofCgroups: cgroups, under: root).filter { $0.bytes < 1 << 62 }.map { limit in
+            let keys: [Substring] = limit.isVersion2 ? ["anon", "shmem"] : ["total_rss", "total_shmem"]
+            return Usage(name: "its cgroup", used: sum(of: keys, in: limit.folder + "/memory.stat"), limit: limit.bytes)
+        }
+    }
+
     /// A number that changes with the limit of the cgroup, the limits of the process, and the memory of the host.
     static var fingerprint: UInt64 {
         let host = UInt64(clamping: sysconf(Int32(_SC_PHYS_PAGES))) &* UInt64(clamping: sysconf(Int32(_SC_PAGESIZE)))
@@ -16,7 +50,13 @@ enum MemoryLimits {
     /// Returns the lowest memory limit of these cgroups and their parents, in bytes; `UInt64.max` if there is none.
     /// - Parameter cgroups: Lines such as `0::/a/b` for cgroup v2, and `4:memory:/a/b` for cgroup v1.
     static func lowestLimit(ofCgroups cgroups: [String], under root: String) -> UInt64 {
-        var lowest = UInt64.max
+        limits(ofCgroups: cgroups, under: root).map(\.bytes).min() ?? .max
+    }
+
+    private typealias CgroupLimit = (folder: String, bytes: UInt64, isVersion2: Bool)
+
+    private static func limits(ofCgroups cgroups: [String], under root: String) -> [CgroupLimit] {
+        var found: [CgroupLimit] = []
         for line in cgroups {
             // A line is `ID:CONTROLLER:PATH`. Version 2 of cgroups names no controller.
             let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
@@ -28,11 +68,22 @@ enum MemoryLimits {
             let names = fields[2].split(separator: "/")
             // A container may see its own cgroup at the root.
             for depth in 0...names.count {
-                let path = "\(mount)/\(names.prefix(depth).joined(separator: "/"))/\(file)"
-                if let text = lines(of: path).first, let limit = UInt64(text) { lowest = min(lowest, limit) }
+                let folder = "\(mount)/\(names.prefix(depth).joined(separator: "/"))"
+                guard let text = lines(of: "\(folder)/\(file)").first, let limit = UInt64(text) else { continue }
+                found.append((folder, limit, controller.isEmpty))
             }
         }
-        return lowest
+        return found
+    }
+
+    /// Adds the numbers of some keys, in a file whose lines begin with a key and a number.
+    private static func sum(of keys: [Substring], in path: String) -> UInt64 {
+        var total: UInt64 = 0
+        for line in lines(of: path) where keys.contains(where: { line.utf8.starts(with: $0.utf8) }) {
+            let words = line.split(whereSeparator: \.isWhitespace)
+            if words.count > 1, keys.contains(words[0]) { total &+= UInt64(words[1]) ?? 0 }
+        }
+        return total
     }
 
     /// Returns the lines of a small file; none if it cannot be read.

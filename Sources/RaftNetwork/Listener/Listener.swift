@@ -128,6 +128,9 @@ package final class Listener: Sendable {
     /// The channels of all open connections.
     package var channels: [any Channel] { state.withLock { $0.connections.values.map(\.channel) } }
 
+    /// The number of open connections, and their limit.
+    package var slots: (used: Int, limit: Int) { state.withLock { ($0.connections.count, $0.maximumConnections) } }
+
     /// Changes the limit of connections. Open connections stay.
     package func setMaximumConnections(_ count: Int) { state.withLock { $0.maximumConnections = count } }
 

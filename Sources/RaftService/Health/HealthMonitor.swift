@@ -1,7 +1,9 @@
 package import RaftClient
-import RaftCore
+package import RaftCore
+import RaftFiles
 import RaftMembership
 import RaftPlatform
+import RaftTracing
 import Synchronization
 
 /// Answers probes, and asks the other members how they are: once a second, and whenever an operator asks.
@@ -15,6 +17,7 @@ package final class HealthMonitor: Sendable {
     /// The input from other threads.
     private struct Inbox {
         var vitals: NodeVitals?
+        var machineMetrics: [StateMachineMetric]?
         /// The last unread report of each node.
         var reports: [NodeID: [UInt8]] = [:]
         /// The nodes that want a report.
@@ -26,6 +29,8 @@ package final class HealthMonitor: Sendable {
     /// The state that other threads use too.
     private struct Shared {
         var inbox = Inbox()
+        var problems: [ReportedProblem] = []
+        var gatewayProblems: (@Sendable () -> [RaftProblem])?
         /// A copy of that of the monitor's thread.
         var readiness = Readiness()
         /// The time at which the driver was asked for a look; nil if it has answered.
@@ -51,6 +56,9 @@ package final class HealthMonitor: Sendable {
         /// The nodes that get a report after the present look.
         var askers: Set<NodeID> = []
         var isLooking = false
+        var found = NodeProblems()
+        /// Whether the state machine was asked for its metrics. No survey waits for them.
+        var isMeasuring = false
         /// The last entry at which a majority of the members had the same digest.
         var lastDecided = LogIndex.zero
         var nextSurvey = Duration.zero
@@ -74,7 +82,9 @@ package final class HealthMonitor: Sendable {
     private let refusals: RefusalHistory
     private let digests: @Sendable () -> [IndexedDigest]
     private let recordVerdict: @Sendable (DigestVerdict, LogIndex) -> Void
-    private let machineProblems: @Sendable () -> [StateMachineProblem]
+    private let machineProblems: @Sendable () -> [RaftProblem]
+    private let measure: @Sendable (@escaping @Sendable (RaftMetrics) -> Void) -> Void
+    private let tracer: RaftTracer
     private let programVersion: Int
     private let alarms = AlarmThread(name: "raft-health")
     private let shared = Mutex(Shared())
@@ -95,6 +105,8 @@ package final class HealthMonitor: Sendable {
         digests = { raft.digests }
         recordVerdict = { raft.record($0, at: $1) }
         machineProblems = raft.machineProblems
+        measure = { raft.metrics(completion: $0) }
+        tracer = raft.tracer
         programVersion = raft.programVersion
         raft.receiveReports { [weak self] sender, bytes in
             self?.post { inbox in
@@ -128,6 +140,14 @@ package final class HealthMonitor: Sendable {
         return RaftProbe(isPassing: false, reason: "the node's event loop has hung for \(time.milliseconds / 1000)s")
     }
 
+    /// The latest problems of this node's state machine, gateways and memory.
+    var problems: [ReportedProblem] { shared.withLock { $0.problems } }
+
+    /// Sets the function that returns the problems of the gateways. It must not block.
+    package func setGatewayProblems(_ problems: @escaping @Sendable () -> [RaftProblem]) {
+        shared.withLock { $0.gatewayProblems = problems }
+    }
+
     /// Asks all members for their reports. Callers that come at the same time share one survey.
     /// - Parameter completion: Gets a view from after this call, or nil if the node has stopped. It must not block.
     package func survey(_ completion: @escaping Completion) {
@@ -154,6 +174,7 @@ package final class HealthMonitor: Sendable {
         let callers = shared.withLock { shared in
             shared.isStopping = true
             shared.isStopped = true
+            shared.gatewayProblems = nil
             shared.observer = nil
             return exchange(&shared.callers, with: []) + exchange(&shared.inbox.callers, with: [])
         }
@@ -182,6 +203,7 @@ package final class HealthMonitor: Sendable {
                 return exchange(&shared.inbox, with: Inbox(callers: shared.inbox.callers))
             }
             for (id, bytes) in inbox.reports { receive(bytes, from: id, &work, at: now) }
+            if let metrics = inbox.machineMetrics { collectProblems(with: metrics, &work, at: now) }
             if let vitals = inbox.vitals { process(vitals, &work, at: now) }
             if work.askers.count < Membership.maximumMembers { work.askers.formUnion(inbox.askers) }
             // A member that has let an earlier survey wait in vain does not delay this one.
@@ -206,6 +228,16 @@ package final class HealthMonitor: Sendable {
         }
     }
 
+    /// Asks the other sources of problems, when the state machine has answered or its time is up.
+    private func collectProblems(with metrics: [StateMachineMetric], _ work: inout Work, at now: Duration) {
+        work.isMeasuring = false
+        let gateways = shared.withLock { $0.gatewayProblems }
+        let sample = NodeProblems.Sample(
+            metrics: metrics, stored: machineProblems(), gateways: gateways?() ?? [], memory: MemoryLimits.measure())
+        work.found.record(sample, at: now, tracer: tracer)
+        shared.withLock { $0.problems = work.found.problems }
+    }
+
     /// Keeps a report. One that cannot be read is ignored: it is only for operators.
     private func receive(_ bytes: [UInt8], from id: NodeID, _ work: inout Work, at now: Duration) {
         // Only the members that were asked have a place, so that others cannot fill the memory.
@@ -225,7 +257,9 @@ package final class HealthMonitor: Sendable {
         work.readiness.record(sample(vitals, leader: leader), at: now)
         shared.withLock { $0.readiness = work.readiness }
         compareRefusals(with: &work, status)
-        let own = report(vitals, state: work.readiness.state)
+        var own = report(vitals, state: work.readiness.state)
+        own.problems = work.found.problems
+        own.figures = work.found.figures
         if !work.askers.isEmpty {
             var report = own.forPeers
             report.refusals = refusals.latest(through: status.appliedIndex)
@@ -275,6 +309,9 @@ package final class HealthMonitor: Sendable {
         compareDigests(in: view, &work)
         let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
         for caller in callers { caller(view) }
+        if !exchange(&work.isMeasuring, with: true) {
+            measure { [weak self] metrics in self?.post { $0.machineMetrics = metrics.stateMachine } }
+        }
         if now >= work.nextSecond {
             // Keeps the pace, but does not make up for lost time.
             work.nextSecond = max(work.nextSecond + .seconds(1), now + .milliseconds(750))
@@ -305,9 +342,6 @@ package final class HealthMonitor: Sendable {
         report.isDiskStalled = vitals.isDiskStalled
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference
-        report.machineProblems = machineProblems().prefix(4).map {
-            StateMachineProblem($0.message.shortened, advice: $0.advice.shortened)
-        }
         report.digests = digests()
         report.programVersion = programVersion
         for (id, time) in vitals.silences where !vitals.connected.contains(id) || time > silenceLimit {

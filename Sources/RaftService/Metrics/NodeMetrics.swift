@@ -26,6 +26,7 @@ package final class NodeMetrics: Sendable {
 
     init(raft: Raft<some StateMachine>, tracer: RaftTracer, certificates: Certificates? = nil) {
         let worker = WorkerThread(name: "raft-reports")
+        let health = HealthMonitor(raft)
         let clients = ClientTally()
         let sources = Sources()
         // The start time, in seconds since 1970.
@@ -41,6 +42,7 @@ package final class NodeMetrics: Sendable {
                 if let certificates {
                     report.add(.certificateExpiry, .real(certificates.timeToExpiry / .seconds(1)))
                 }
+                report.add(problems: health.problems)
                 return report
             })
         self.sources = sources
@@ -49,11 +51,22 @@ package final class NodeMetrics: Sendable {
         texts = SharedReport(
             on: worker, ask: { reports.get($0) }, make: { PrometheusText.render($0) })
         status = SharedReport(on: worker, ask: { raft.status(completion: $0) }, make: { $0 })
-        health = HealthMonitor(raft)
+        self.health = health
     }
 
     /// Adds more metrics to each later report. `source` runs on the thread of the reports.
     package func addSource(_ source: @escaping Source) { sources.all.withLock { $0.append(source) } }
 
     package func report() async -> MetricReport { await reports.get() }
+}
+
+extension MetricReport {
+    fileprivate mutating func add(problems: [ReportedProblem]) {
+        for source in ReportedProblem.Source.allCases {
+            for severity in RaftProblem.Severity.allCases {
+                let count = problems.count { $0.source == source && $0.severity == severity }
+                add(.problems, UInt64(count), labels: source.rawValue, severity.rawValue)
+            }
+        }
+    }
 }

@@ -23,6 +23,7 @@ extension EventKind {
         .storageDiscarded, .mapGrown, .storageCompacted, .markMissing, .listenerStarted, .listenerRemoved,
         .clientConnected, .clientRefused, .sessionOpened, .sessionExpired,
         .nodeStarted, .nodeStopping, .nodeStopped, .configurationIgnored, .configurationHint, .levelChanged,
+        .problemCritical, .problemWarning, .problemNotice, .problemEnded, .memoryInsufficient,
         .configurationReloaded, .configurationRefused, .certificatesReplaced, .certificatesRefused,
         .certificateExpiring, .watchdogWithheld, .watchdogResumed, .handoverFailed,
         .recordsDropped, .spanEnded, .messageSent, .messageReceived, .proposalsAppended, .entriesFlushed,

@@ -37,6 +37,36 @@ extension EventKind {
             "The trace level was changed while the node runs.")
     }
 
+    @inlinable package static var problemCritical: EventKind {
+        EventKind(
+            "raft.problem.critical", id: "36f0626f55974528941e18cc6fdbbdaf", level: .error, fields: "reason",
+            "The state machine or a gateway reports a problem that makes calls fail.")
+    }
+
+    @inlinable package static var problemWarning: EventKind {
+        EventKind(
+            "raft.problem.warning", id: "969cd8ce607d425fa20509cc1cb1fa54", level: .warning, fields: "reason",
+            "The state machine or a gateway reports a problem, or memory is near its limit.")
+    }
+
+    @inlinable package static var problemNotice: EventKind {
+        EventKind(
+            "raft.problem.notice", id: "8fcf57d5cb284e59b157b34d4601bb7d", level: .notice, fields: "reason",
+            "The state machine or a gateway reports a problem that is not urgent.")
+    }
+
+    @inlinable package static var problemEnded: EventKind {
+        EventKind(
+            "raft.problem.ended", id: "9fb2c963484b43e996d718da229efdca", level: .notice, fields: "reason",
+            "A problem has not been reported for ten seconds.")
+    }
+
+    @inlinable package static var memoryInsufficient: EventKind {
+        EventKind(
+            "raft.memory.insufficient", id: "87018e6428ed46158a17dad227b3a3a1", level: .warning, fields: "reason",
+            "The limit of the state is too high for the memory that the process may use.")
+    }
+
     @inlinable package static var configurationReloaded: EventKind {
         EventKind(
             "raft.configuration.reloaded", id: "4f8459754a1b49cb9940dd201c174f04", level: .notice,

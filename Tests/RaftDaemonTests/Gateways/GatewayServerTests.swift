@@ -13,7 +13,8 @@ struct GatewayServerTests {
     private struct Failure: Error, CustomStringConvertible { let description = "the test says no" }
 
     /// Greets with the client's role, and echoes.
-    private struct Echo: Gateway {
+    private struct Echo: Gateway, ProblemReporter {
+        var problems: [RaftProblem] = []
         var applicationProtocols: [String] = []
         var onConnection: @Sendable (any Channel) throws -> Void = { _ in }
         var work: @Sendable () async throws -> Void = {}
@@ -113,6 +114,18 @@ struct GatewayServerTests {
             #expect(message.hasSuffix("1 clients are connected already: raise gateways.echo.maximumConnections"))
             try await first.channel.close()
             #expect(try await eventually { try await connect().next() == "operate" })
+        }
+    }
+
+    @Test("The node reports a gateway's own problems, and that it is at its limit of connections")
+    func problems() async throws {
+        let gateway = Echo(problems: [RaftProblem("it is hoarse", advice: "wait", severity: .notice)])
+        try await run(start(gateway, ["gateways.echo.maximumConnections=1"])) { _ in
+            try await until { sink.events(of: .problemNotice).first?.message == "gateway echo: it is hoarse; wait" }
+            let client = try await connect()
+            let expected = "gateway echo: 1 of 1 connections are in use, so new clients are refused"
+            try await until { sink.events(of: .problemWarning).contains { $0.message.hasPrefix(expected) } }
+            try await client.channel.close()
         }
     }
 

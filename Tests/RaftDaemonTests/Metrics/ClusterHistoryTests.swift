@@ -48,6 +48,19 @@ struct ClusterHistoryTests {
         }
     }
 
+    @Test("A problem of the state begins with the first member that reports it, and ends with the last")
+    func reportedProblem() throws {
+        var cluster = try Cluster()
+        for _ in 0..<3 { cluster.look() }
+        let full = ReportedProblem(RaftProblem("full", advice: "delete"), of: .stateMachine)
+        cluster.reports[2].problems = [full]
+        #expect(cluster.look() == ["node 3: full"])
+        cluster.reports[0].problems = [full]
+        #expect(cluster.look() == [])
+        for at in 0..<3 { cluster.reports[at].problems = [] }
+        #expect(cluster.look() == ["no longer reported by nodes 1, 3: full"])
+    }
+
     @Test("A follower has the writes and latencies of the leader, and the reads of all members")
     func samples() throws {
         var cluster = try Cluster()

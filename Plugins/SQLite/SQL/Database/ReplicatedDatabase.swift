@@ -276,8 +276,11 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     public var metrics: [StateMachineMetric] {
         func size(_ suffix: String) -> Double { Double(files?.size(of: suffix) ?? 0) }
         return [
-            StateMachineMetric("sqlite_database_bytes", size(""), meaning: "The size of the database file."),
-            StateMachineMetric("sqlite_wal_bytes", size("-wal"), meaning: "The size of SQLite's write-ahead log."),
+            StateMachineMetric(
+                "sqlite_database_bytes", size(""), meaning: "The size of the database file.", figure: .init("size")),
+            StateMachineMetric(
+                "sqlite_wal_bytes", size("-wal"), meaning: "The size of SQLite's write-ahead log.",
+                figure: .init("write-ahead log")),
             StateMachineMetric(
                 "sqlite_version", Double(sqlite3_libversion_number()),
                 meaning: "The version of SQLite, such as 3040001 for 3.40.1."),

@@ -45,6 +45,9 @@ extension Metric {
     package static let traceRecordsDropped = Metric(
         "raft_trace_records_dropped_total", .counter, in: "records", from: .node,
         meaning: "Trace records that the sink has dropped, if it counts them")
+    package static let problems = Metric(
+        "raft_problems", .gauge, in: "problems", labels: ["source", "severity"], from: .node,
+        meaning: "Present problems, by source (stateMachine, gateway, memory) and severity (critical, warning, notice)")
     package static let certificateExpiry = Metric(
         "raft_certificate_expiry_seconds", .gauge, in: "seconds", from: .node,
         meaning: "Time until the node's certificate or an authority in use expires, negative afterwards; missing "

@@ -3,7 +3,7 @@ extension Metric {
     package static let table: [Metric] = [
         info, uptime, startTime, role, term, leader, commitIndex, appliedIndex, flushedIndex, lastIndex, snapshotIndex,
         purgedIndex, members, membershipCommitted, lease, diskFull, diskShort, haltedBefore, stateDiffers, failed,
-        pendingProposals, uncommitted, queueDepth, openSessions, openStreams,
+        pendingProposals, uncommitted, queueDepth, openSessions, openStreams, problems,
         peerMatchIndex, peerLag, peerInflight, peerState, peerLastContact, peerSnapshot, peerSnapshotAcknowledged,
         peerRoundTrip,
         proposalsAccepted, proposalsRejected, proposalsUnknown, proposeToCommit, commitToApply, entriesCommitted,
