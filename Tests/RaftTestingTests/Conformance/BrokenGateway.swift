@@ -7,7 +7,7 @@ import Synchronization
 enum GatewayFault: CaseIterable, Sendable {
     case neverListens, endsAtOnce
     case signLost, amountReturned, refusedIsDone, replyShared
-    case rejectedIsDone, silentAfterFailure
+    case rejectedIsDone, silentAfterFailure, problemWithoutAdvice
     case unknownIsNotDone, unknownIsDone, unknownIsRepeated
     case roleIgnored, forbiddenIsDone, commandRoleIgnored
     case shutdownIgnored, shutdownFails
@@ -92,4 +92,8 @@ final class TextGateway: Service {
         case (.unknown, _): return "unknown"
         }
     }
+}
+
+extension TextGateway: ProblemReporter {
+    var problems: [RaftProblem] { [RaftProblem("it is a toy", advice: fault == .problemWithoutAdvice ? "" : "play")] }
 }

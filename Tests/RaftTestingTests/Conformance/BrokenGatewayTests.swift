@@ -15,6 +15,7 @@ struct BrokenGatewayTests {
         (.replyShared, .parallelCalls),
         (.rejectedIsDone, .rejectedCommands),
         (.silentAfterFailure, .rejectedCommands),
+        (.problemWithoutAdvice, .problems),
         (.unknownIsNotDone, .unknownOutcomes),
         (.unknownIsDone, .unknownOutcomes),
         (.unknownIsRepeated, .unknownOutcomes),

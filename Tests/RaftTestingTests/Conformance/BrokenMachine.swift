@@ -12,6 +12,7 @@ enum MachineFault: String, CaseIterable, Sendable {
     case viewInHashOrder, viewByTurns, snapshotOfSome, liveView
     case restoreForgets, restoreAdds, outputOutsideSnapshot, restoresOriginals
     case digestInHashOrder, digestCountsCommands
+    case lateMetrics, repeatedMetric, negativeFigure, problemWithoutAdvice
     case restoresToTheEnd, ignoresRest, swallowsErrors, restoreByTurns
 }
 
@@ -45,6 +46,15 @@ struct TallyMachine: StateMachine {
         turns.withLock {
             $0 += 1; return $0
         }
+    }
+
+    var metrics: [StateMachineMetric] {
+        if Self.fault == .lateMetrics, totals.isEmpty { return [] }
+        let problem = RaftProblem("there are names", advice: Self.fault == .problemWithoutAdvice ? "" : "delete them")
+        let metric = StateMachineMetric(
+            "tally_names", Self.fault == .negativeFigure ? -1 : Double(totals.count), meaning: "Names",
+            figure: .init("names"), problem: totals.isEmpty ? nil : problem)
+        return Self.fault == .repeatedMetric ? [metric, metric] : [metric]
     }
 
     mutating func apply(_ command: Command) throws -> [Int] {

@@ -12,7 +12,7 @@ enum StoredFault: String, CaseIterable, Sendable {
     case installKeepsRecords, installForgetsTimer, installChangesDigest, installIgnoresEnd
     case installsBeforeEnd, installSwallowsErrors, lazyView, installChangesViews
     case readerSeesTransaction, answerSeesTransaction, installClearsFirst, commitInTwoSteps
-    case liveReader, commitWaitsForReaders
+    case liveReader, commitWaitsForReaders, problemInTwoLines
     case temporaryHasState, temporaryChangesOriginal, temporaryStays, temporaryFindsLeftovers
     case readsAfterClose, closeEmptiesReaders
     case renamesUnsynced, writesInPlace, recordsAfterState, syncDoesNothing, syncsOnlyOwnCommits
@@ -81,6 +81,8 @@ final class FileAccounts: StoredStateMachine {
         self.fault = fault
         self.isTemporary = isTemporary
     }
+
+    var problems: [RaftProblem] { fault == .problemInTwoLines ? [RaftProblem("a\nb", advice: "wait")] : [] }
 
     func open() throws -> [StateRecord] {
         let content = try file.read(Content.self) ?? Content()

@@ -39,6 +39,7 @@ struct BrokenStoredMachineTests {
         (.commitInTwoSteps, .readersSeeCommits, "which no commit has"),
         (.liveReader, .readersStay, "the reader saw"),
         (.commitWaitsForReaders, .readersStay, "did not end"),
+        (.problemInTwoLines, .metrics, "must be one line"),
         (.temporaryHasState, .temporaryMachine, "after entry 0"),
         (.temporaryChangesOriginal, .temporaryMachine, "returned nothing"),
         (.temporaryStays, .temporaryMachine, "accounts.temporary is left"),

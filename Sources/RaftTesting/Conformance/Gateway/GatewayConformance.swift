@@ -98,6 +98,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
             (.gatewayMetrics, { try await $0.countsCalls() }),
             (.gatewayTraces, { try await $0.tracesCalls() }),
             (.rejectedCommands, { try await $0.failures([.notLeader, .overloaded, .diskFull, .stopped]) }),
+            (.problems, { try await $0.problems() }),
             (.unknownOutcomes, { try await $0.failures([.unknown]) }),
             (.roles, { try await $0.refusesReader() }),
             (.commandRoles, { try await $0.limitsWriter() }),

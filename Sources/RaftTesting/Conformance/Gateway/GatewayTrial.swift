@@ -19,6 +19,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     private let spans: MemorySpanExporter
     /// The traces within which the cluster was called.
     private let traces: Shared<[TraceContext]>
+    private let reporter: (any ProblemReporter)?
     private let history = Shared(["start the gateway"])
     private let running = Shared<Task<Void, Never>?>(nil)
     /// The end of the service.
@@ -59,6 +60,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: [service], logger: Logger(label: "gateway") { _ in SwiftLogNoOpLogHandler() }))
+        reporter = service as? any ProblemReporter
         running.value = Task {
             let result: Result<Void, any Error>
             do { result = .success(try await group.run()) } catch { result = .failure(error) }
@@ -104,6 +106,15 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         case .success: throw failure("the service returned unexpectedly")
         case .failure(let error): throw failure("the service returned unexpectedly: \(error)")
         }
+    }
+
+    /// Reads the problems while the gateway serves, and after its end.
+    func problems() async throws {
+        guard let reporter else { return }
+        let whileServing = reporter.problems
+        await group.triggerGracefulShutdown()
+        _ = await wait(atMost: suite.timeout, for: { ending.value != nil })
+        if let defect = (whileServing + reporter.problems).compactMap(\.defect).first { throw failure(defect) }
     }
 
     func replies() async throws {

@@ -121,6 +121,7 @@ public struct StateMachineConformance<Machine: StateMachine>: Sendable {
             (.answers, { try $0.answers() }),
             (.queryDecoding, { try $0.queryDecoding() }),
             (.readersBeside, { try $0.readersBeside() }),
+            (.metrics, { try $0.metrics() }),
             (.equalViews, { try $0.equalViews() }),
             (.viewsStay, { try $0.viewsStay() }),
             (.restoring, { try $0.restoring() }),

@@ -115,6 +115,7 @@ public struct StoredMachineConformance<Machine: StoredStateMachine>: Sendable {
             (.viewsStay, { try $0.viewsStay() }),
             (.readersSeeCommits, { try $0.readersSeeCommits() }),
             (.readersStay, { try $0.readersStay() }),
+            (.metrics, { try $0.metrics() }),
             (.temporaryMachine, { try $0.temporaryMachine() }),
             (.closingInUse, { try $0.closingInUse() }),
             (.powerCuts, { try $0.powerCuts() }),
