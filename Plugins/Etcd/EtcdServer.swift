@@ -137,7 +137,7 @@ final class EtcdServer {
         case .snapshot: SnapshotStream(call, in: self).start()
         case .moveLeader: moveLeader(try call.decode(bytes), for: call)
         case .authenticate: throw EtcdError.etcd(.failedPrecondition, "authentication is not enabled")
-        case .version, .health, .localHealth, .live, .ready: showPage(for: call)
+        case .version, .health, .healthWithoutAlarm, .localHealth, .live, .ready: showPage(for: call)
         case .watch, .keepAlive: preconditionFailure("the handler of a stream takes its requests")
         }
     }

@@ -217,6 +217,22 @@ struct EtcdCallTests {
         }
     }
 
+    @Test("A full store fails /health, but no probe that would restart the node or keep deletes away")
+    func fullStore() throws {
+        try EmbeddedGateway.run { gateway, _ in
+            let client = try gateway.connect(http2: false)
+            gateway.server.batches.propose(.put(key: [1], value: [2], lease: nil), for: nil) { _ in }
+            gateway.settle()
+            gateway.server.batches.propose(.setLimits(KeyValueLimits(sizeBytes: 1)), for: nil) { _ in }
+            gateway.settle()
+            let health = client.send("GET /health HTTP/1.1\r\n\r\n")
+            #expect(health.hasPrefix("HTTP/1.1 503") && health.hasSuffix(#""reason":"ALARM NOSPACE"}"#))
+            for path in ["/health?exclude=NOSPACE", "/health?serializable=true", "/livez", "/readyz"] {
+                #expect(client.send("GET \(path) HTTP/1.1\r\n\r\n").hasPrefix("HTTP/1.1 200"), "\(path)")
+            }
+        }
+    }
+
     @Test("JSON takes other spellings and several requests in a body, and has errors and pages")
     func json() throws {
         try EmbeddedGateway.run { gateway, _ in

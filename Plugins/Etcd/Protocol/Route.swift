@@ -7,7 +7,7 @@ enum Method: Int, CaseIterable {
     case grant, revoke, keepAlive, timeToLive, leases
     case lock, unlock, campaign, proclaim, resign, leader, observe
     case memberList, status, alarm, defragment, hash, snapshot, moveLeader, authStatus, authenticate
-    case version, health, localHealth, live, ready
+    case version, health, healthWithoutAlarm, localHealth, live, ready
 
     /// The lowest role that may make the call. Txn and Alarm need more for some requests.
     var role: ClientRole {
@@ -115,7 +115,8 @@ enum Route {
         case "/version": return .version
         case "/health":
             let parameters = target.dropFirst(path.count + 1).split(separator: "&")
-            return parameters.contains("serializable=true") ? .localHealth : .health
+            if parameters.contains("serializable=true") { return .localHealth }
+            return parameters.contains("exclude=NOSPACE") ? .healthWithoutAlarm : .health
         case "/livez": return .live
         case "/readyz": return .ready
         default: throw EtcdError(.notFound, "Not Found")

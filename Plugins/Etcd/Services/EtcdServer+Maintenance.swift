@@ -143,7 +143,7 @@ extension EtcdServer {
             return call.finish(
                 page: #"{"etcdserver":"\#(EtcdGateway.version)","etcdcluster":"\#(EtcdGateway.version)"}"#)
         }
-        let needsLeader = call.method == .health || call.method == .ready
+        let needsLeader = call.method == .health || call.method == .healthWithoutAlarm || call.method == .ready
         let show = { (problem: String?) in
             let status = problem == nil ? 200 : 503
             if call.method == .live || call.method == .ready {
@@ -159,6 +159,9 @@ extension EtcdServer {
             // A member that catches up is alive, and a restart would only delay it.
             if case .failure(let error) = machine, error != .notCaughtUp {
                 show(error == .noLeader ? "RAFT NO LEADER" : "RANGE ERROR")
+            } else if call.method == .health, (try? machine.get())?.status.isOverLimit == true {
+                // The other probes pass, because clients must still reach a full store to delete keys.
+                show("ALARM NOSPACE")
             } else {
                 show(nil)
             }
