@@ -15,6 +15,8 @@ extension RealProcesses {
             init(_ settings: [String: String] = [:]) async throws {
                 cluster = try ProcessCluster.make(spares: 1)
                 cluster.set(settings.merging(["clients.advertise": "unix:/nowhere"]) { own, _ in own })
+                // The advice must not depend on where the tests run.
+                cluster.set(environment: ["KUBERNETES_SERVICE_HOST": "", "NOTIFY_SOCKET": ""])
                 for id in 1...4 {
                     let port = try await freePort()
                     ports[id] = port
@@ -56,7 +58,8 @@ extension RealProcesses {
 
             watched.cluster.kill(old)
             let degraded = try await watched.status(at: survivor, has: "cannot lose another member")
-            #expect(degraded.contains(" is degraded: ") && degraded.contains("systemctl start raftd@\(old)\n"))
+            #expect(degraded.contains(" is degraded: ") && degraded.contains("--config FILE_OF_NODE_\(old)\n"))
+            try await watched.wait(for: "/cluster.json", of: survivor, toHave: #""page":"http:"#)
 
             watched.cluster.kill(other)
             try await watched.status(at: survivor, has: "as far as node \(survivor) sees: the quorum is lost\n")

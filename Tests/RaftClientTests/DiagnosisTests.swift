@@ -153,9 +153,11 @@ struct DiagnosisTests {
         ]
     }
 
-    @Test("The command for the worst problem does no harm", arguments: try commands())
+    @Test("The last resort, or else the command for the worst problem, does no harm", arguments: try commands())
     func command(_ test: Case) {
-        #expect(Diagnosis(test.view).problems.first?.command == test.expected)
+        let diagnosis = Diagnosis(test.view)
+        let command = diagnosis.lastResort?.command ?? diagnosis.problems.first?.command
+        #expect(command == test.expected)
     }
 
     @Test("No restart is proposed while it would take the quorum away")

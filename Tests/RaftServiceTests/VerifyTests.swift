@@ -125,6 +125,24 @@ private final class Trio<Machine: StateMachine> {
 
 @Suite("Comparing the states of members", .timeLimit(.minutes(1)))
 struct VerifyTests {
+    @Test("A member knows the times of a comparison, and of another member's snapshot and complete backup")
+    func maintenance() async throws {
+        let trio = try await Trio { _ in Total() }
+        let client = trio.client
+        @Sendable func times() async -> MaintenanceTimes? { try? await client.clusterView().own.maintenance }
+        #expect(await times() == MaintenanceTimes())
+        _ = try await client.verify()
+        #expect(await eventually { await times()?.verify != nil })
+        let backup = try await trio[3].backup(.stale)
+        #expect(await eventually { await times()?.snapshot != nil })
+        #expect(await times()?.backup == nil)
+        try await backup.write { _ in }
+        #expect(await eventually { await times()?.backup != nil })
+        try await client.backup(.stale).write { _ in }
+        #expect(trio[2].completedBackups == 1)
+        await trio.stop()
+    }
+
     @Test("One changed value in one database is found and reported, and the printed steps replace it (C16)")
     func changedValue() async throws {
         let disk = ListDisk()

@@ -21,6 +21,7 @@ extension RaftBackup {
             if !bytes.isEmpty { try await output(bytes) }
         }
         try await output(try verified { try encoder.finish() })
+        didComplete()
     }
 
     /// Writes the backup to a file. The file gets its name only when it is complete, verified and synced.
@@ -40,7 +41,9 @@ extension RaftBackup {
             try file.append(bytes)
             written += UInt64(bytes.count)
         }
-        return (header, try file.finish())
+        let fileBytes = try file.finish()
+        didComplete()
+        return (header, fileBytes)
     }
 
     /// Passes the body to `output`, chunk by chunk. Reads a few chunks at once, because each may need a round trip.

@@ -16,24 +16,27 @@ extension Diagnosis {
     func problem(ofCommon halt: RaftStatus.Halt) -> Problem {
         let message = "the state machines of all members have halted before entry \(halt.index): \(halt.reason)"
         let advice = "the command is the cause, so keep the data of every member. If they lack memory, give them more; "
+        let deployment = view.deployment(of: authority.status.node)
         guard membership.versions.name == "sql" else {
             return Problem(
                 kind: .halted, severity: .critical, node: nil, message: message,
                 advice: advice + "otherwise install a program that applies or refuses it. Then restart each node",
-                command: "systemctl restart raftd@\(authority.status.node)")
+                command: deployment.restart ?? Problem.watch)
         }
+        func step(_ text: String, _ command: String?) -> String { command.map { "\(text): \($0)" } ?? text }
         let nodes = Self.list(members.filter { !$0.record.isWitness }.map(\.id))
         return Problem(
             kind: .halted, severity: .critical, node: nil, message: message,
             advice: advice + "otherwise refuse the entry, with all the steps that raftctl status prints",
             command: "raftctl status",
             steps: [
-                "Stop all of the nodes \(nodes) before you go on: systemctl stop raftd@ID",
-                "Check on each that this prints a number below \(halt.index): raftd inspect --config FILE --applied",
+                step("Stop all of the nodes \(nodes) before you go on", deployment.stopAll),
+                "Check on each that this prints a number below \(halt.index): "
+                    + "\(deployment.daemon) inspect --config FILE --applied",
                 "If one has applied the entry, change nothing: start all nodes, and ask raftctl status again",
                 "Add the entry to this setting of each, and start none without it: "
                     + "machine.sql.refuseEntries: [\(halt.index)]",
-                "Start them: systemctl start raftd@ID",
+                step("Start them", deployment.startAll),
                 "Compare their states: raftctl verify",
                 "Take a backup, which needs no such setting: raftctl backup FILE",
             ])

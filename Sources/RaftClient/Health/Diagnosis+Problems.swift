@@ -18,9 +18,9 @@ extension Diagnosis {
         package let node: NodeID?
         package let message: String
         package fileprivate(set) var advice: String
-        /// One line for a shell. It never contains text from a node, because people paste it.
+        /// One line for a shell. People paste it, so its only texts from a node are names that `Deployment` checks.
         package fileprivate(set) var command: String
-        /// The steps of a remedy that is more than one command. They contain no text from a node either.
+        /// The steps of a remedy that is more than one command. They are as safe to paste.
         package var steps: [String] = []
     }
 
@@ -32,7 +32,8 @@ extension Diagnosis {
             found.append(
                 Problem(kind: kind, severity: severity, node: id, message: saying, advice: advice, command: run))
         }
-        let log = "journalctl --unit raftd@\(id) --pager-end"
+        let deployment = view.deployment(of: id)
+        let log = deployment.log ?? Problem.watch
         if let silence = row.silence {
             let time = Self.text(silence)
             guard row.report == nil else {
@@ -44,8 +45,8 @@ extension Diagnosis {
             let removal = hasQuorum ? "; if it is lost for ever, use raftctl member remove \(id)" : ""
             add(
                 .unreachable, .warning, saying: "node \(id) has not been heard from for \(time)",
-                advice: "check the network, or start the node on its host" + removal, run: "systemctl start raftd@\(id)"
-            )
+                advice: "check the network, or \(deployment.start.advice)" + removal,
+                run: deployment.start.command ?? Problem.watch)
             return found
         }
         if row.hasLostData {
@@ -82,7 +83,7 @@ extension Diagnosis {
             add(
                 .halted, .critical,
                 saying: "the state machine of node \(id) has halted before entry \(halt.index): \(halt.reason)",
-                advice: advice, run: needsRestart ? "systemctl restart raftd@\(id)" : log)
+                advice: advice, run: needsRestart ? deployment.restart ?? Problem.watch : log)
             let takesWrites = members.contains { $0.stores && $0.state != .halted }
             if needsRestart, row.votes, takesWrites { found.append(delayingRestart(found.removeLast())) }
         }
@@ -96,18 +97,18 @@ extension Diagnosis {
                 .diskLow, isQuorumShort ? .critical : .warning,
                 saying: "node \(id) is short of room: its disk has less than raft.diskReserve free",
                 advice: "delete data in small parts, grow its volume, or free some space outside its data directory",
-                run: "df -h")
+                run: deployment.freeSpace)
         } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {
             // Not `compact`: it first writes a snapshot, which can fill the disk.
             add(
                 .diskLow, .warning, saying: "the disk of node \(id) has only \(Self.text(bytes: free)) free",
-                advice: "grow its volume, or free some space outside its data directory", run: "df -h")
+                advice: "grow its volume, or free some space outside its data directory", run: deployment.freeSpace)
         }
         if report.isDiskStalled {
             add(
                 .diskStalled, .critical, saying: "node \(id) cannot store entries, because its disk hangs",
                 advice: "check the disk on its host; the node resumes by itself when the write ends",
-                run: "journalctl --dmesg --pager-end")
+                run: deployment.kernelLog)
         }
         found += reportedProblems(of: row)
         // A difference of refusals does not show which node is wrong, so it is a problem of the cluster.
@@ -192,7 +193,7 @@ extension Diagnosis {
                         + "“Troubleshooting”; a comparison that finds equal states ends this alarm",
                     command: "raftctl verify"))
         }
-        if status.role == .leader, let problem = Problem.version(status) {
+        if status.role == .leader, let problem = Problem.version(status, in: view) {
             found.append(status.availableVersion == nil ? delayingRestart(problem) : problem)
         }
         return found
@@ -233,24 +234,19 @@ extension Diagnosis {
 }
 
 extension Diagnosis.Problem {
-    fileprivate static let watch = "raftctl status --watch"
+    static let watch = "raftctl status --watch"
+    private static let askAnother = "raftctl --endpoint ADDRESS_OF_ANOTHER_NODE status"
 
     static let noLeader = Self(
         kind: .noLeader, severity: .critical, node: nil, message: "a majority of the voters runs, but none leads",
         advice: "wait for the election; if it does not end, the logs of the nodes say why", command: watch)
 
-    /// - Parameter survivors: The reachable members from which a cluster can be recovered.
-    static func noQuorum(missing: [NodeID], survivors: [NodeID]) -> Self {
-        let advice =
-            "ask another member first, because this node may only be cut off. Then start the missing nodes; waiting "
-            + "loses no write. Only if they are lost for ever, follow “When the quorum is lost” in the guide "
-            + "“Troubleshooting”. "
-        let recover = "raftd recover --config FILE" + survivors.map { " --survivor \($0)" }.joined()
-        let (step, command) =
-            survivors.isEmpty
-            ? ("No member that this node reaches has the data", "raftctl --endpoint ADDRESS_OF_ANOTHER_NODE status")
-            : ("On a stopped survivor, this shows what would be lost", recover)
-        return noQuorum(missing: missing, advice: advice + step, command: command)
+    static func noQuorum(missing: [NodeID]) -> Self {
+        noQuorum(
+            missing: missing,
+            advice: "ask another member first, because this node may only be cut off. Then start the missing nodes; "
+                + "waiting loses no write",
+            command: askAnother)
     }
 
     /// - Parameter node: A member that has a later configuration than the node that was asked.
@@ -267,7 +263,7 @@ extension Diagnosis.Problem {
             advice: advice, command: command)
     }
 
-    static func notMember(_ status: RaftStatus) -> Self {
+    static func notMember(_ status: RaftStatus, _ deployment: Deployment) -> Self {
         let id = status.node
         let wasRemoved = status.role == .removed
         return Self(
@@ -278,11 +274,11 @@ extension Diagnosis.Problem {
                 ? "stop it, and ask a member"
                 : "a new cluster forms when all its first members run, or with raftctl bootstrap; to join one that "
                     + "exists, send this to a member",
-            command: wasRemoved ? "systemctl disable --now raftd@\(id)" : "raftctl member add \(id)=ADDRESS")
+            command: wasRemoved ? deployment.disable ?? askAnother : "raftctl member add \(id)=ADDRESS")
     }
 
     /// Returns what keeps the cluster from using a later version of the state machine; nil if nothing does.
-    package static func version(_ status: RaftStatus) -> Self? {
+    package static func version(_ status: RaftStatus, in view: ClusterView? = nil) -> Self? {
         let version = status.membership.machineVersion
         if let available = status.availableVersion {
             return Self(
@@ -297,6 +293,6 @@ extension Diagnosis.Problem {
             message: "the cluster uses version \(version) of the state machine until these nodes are upgraded and "
                 + "connected: \(Diagnosis.list(status.outdatedMembers))",
             advice: "install the new program, and restart one node after the other",
-            command: "systemctl restart raftd@\(first)")
+            command: view?.deployment(of: first).restart ?? watch)
     }
 }

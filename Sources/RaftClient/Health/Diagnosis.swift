@@ -64,7 +64,7 @@ package struct Diagnosis: Sendable {
         authority = view.leader ?? view.own
         let unavailable = "cluster \(own.clusterName) is unavailable, as far as node \(own.node) sees"
         guard own.role != .removed, membership.slot(of: own.node) != nil else {
-            problems = [.notMember(own)]
+            problems = [.notMember(own, view.deployment(of: own.node))]
             headline = "\(unavailable): it is not a member"
             return
         }
@@ -154,6 +154,26 @@ package struct Diagnosis: Sendable {
         return max(0, min(spareVoters(isCurrent), successors - 1))
     }
 
+    /// The way out of a lost quorum that may lose writes. It is shown after all problems, whose remedies lose none.
+    package var lastResort: (advice: String, command: String?)? {
+        guard !members.isEmpty, !hasQuorum, !view.reports.contains(where: knowsLaterMembers) else { return nil }
+        let advice =
+            "only if the missing nodes are lost for ever, follow “When the quorum is lost” in the guide "
+            + "“Troubleshooting”. "
+        let survivors = members.filter { $0.silence == nil && !$0.hasLostData && !$0.record.isWitness }.map(\.id)
+        guard let deployment = survivors.first.map(view.deployment(of:)) else {
+            return (advice + "No member that this node reaches has the data", nil)
+        }
+        guard deployment.manager != .embedded else {
+            return (advice + "An embedded node recovers with RaftRecovery, which may lose writes", nil)
+        }
+        let place =
+            deployment.manager == .kubernetes
+            ? "In another pod with the volume of a stopped survivor" : "On a stopped survivor"
+        let command = "\(deployment.daemon) recover --config FILE" + survivors.map { " --survivor \($0)" }.joined()
+        return (advice + "\(place), this shows what would be lost", command)
+    }
+
     /// The reason why the cluster takes no writes, with a problem unless that of a member says it all.
     private var outage: (reason: String, problem: Problem?)? {
         guard hasQuorum else {
@@ -162,8 +182,7 @@ package struct Diagnosis: Sendable {
             if let later = view.reports.first(where: knowsLaterMembers) {
                 return ("the quorum is lost", .noQuorum(missing: missing, asking: later.status.node))
             }
-            let survivors = members.filter { $0.silence == nil && !$0.hasLostData && !$0.record.isWitness }.map(\.id)
-            return ("the quorum is lost", .noQuorum(missing: missing, survivors: survivors))
+            return ("the quorum is lost", .noQuorum(missing: missing))
         }
         guard let leader else { return ("no node leads", .noLeader) }
         let status = view.leader?.status

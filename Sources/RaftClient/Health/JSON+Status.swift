@@ -15,18 +15,23 @@ extension JSON {
             if !problem.steps.isEmpty { json.add("steps", problem.steps) }
             return json
         }
+        let times = diagnosis.view.own.maintenance
         let health: JSON = [
             "level": diagnosis.level.rawValue, "headline": diagnosis.headline, "canLose": diagnosis.canLose,
-            "leader": diagnosis.leader?.rawValue, "problems": problems, "members": diagnosis.members.map(member),
+            "leader": diagnosis.leader?.rawValue, "problems": problems,
+            "members": diagnosis.members.map { member($0, diagnosis.view.deployment(of: $0.id)) },
+            "lastResort": diagnosis.lastResort.map { ["advice": $0.advice, "command": $0.command] as JSON },
+            "maintenance": ["snapshot": times?.snapshot, "backup": times?.backup, "verify": times?.verify] as JSON,
         ]
         json.add("health", health)
         return json
     }
 
-    private static func member(_ row: Diagnosis.Row) -> JSON {
+    private static func member(_ row: Diagnosis.Row, _ deployment: Deployment) -> JSON {
         let report = row.report
         return [
             "id": row.id.rawValue, "role": row.role.rawValue, "votes": row.votes, "address": row.record.addresses.first,
+            "release": deployment.release, "library": report?.status.library, "page": deployment.page,
             "state": row.state.rawValue, "reachable": row.silence == nil, "silentMs": row.silence?.milliseconds,
             "term": report?.status.term.rawValue, "appliedIndex": report?.status.appliedIndex.rawValue, "lag": row.lag,
             "usedBytes": report?.usedBytes, "freeBytes": report?.freeBytes, "snapshot": report?.snapshot,

@@ -39,6 +39,10 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var usedBytes: UInt64?
     /// The free space of the file system of that directory.
     package var freeBytes: UInt64?
+    /// The way in which its daemon runs; nil if the node is embedded.
+    package var deployment: Deployment?
+    /// The times of the cluster's last snapshot, backup and comparison, as far as it knows.
+    package var maintenance: MaintenanceTimes?
     /// The number of reads since its start, without those that failed.
     package var reads: UInt64 = 0
     /// The number of snapshots that it has installed since its start.
@@ -146,6 +150,8 @@ package struct Silences: Hashable, Codable, Sendable {
 package struct ClusterView: Hashable, Codable, Sendable {
     package var own: MemberReport
     package var others: [MemberReport]
+    /// The last known deployments of the members without a report.
+    package var absent: [Deployment]?
 
     package init(own: MemberReport, others: [MemberReport]) {
         self.own = own

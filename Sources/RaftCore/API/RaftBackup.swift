@@ -12,6 +12,8 @@ public struct RaftBackup: Sendable {
     /// The name of the state machine in the settings of a daemon; empty if unknown.
     package var machine: String
     package let body: Body
+    /// Tells the node that the whole body was read.
+    package var didComplete: @Sendable () -> Void = {}
 
     package enum Body: Sendable {
         case file(BackupBody)
@@ -54,8 +56,7 @@ extension Raft {
             let copy = try await withCheckedContinuation { continuation in
                 copyState { continuation.resume(returning: $0) }
             }.get()
-            return RaftBackup(
-                snapshot: copy.snapshot, clusterName: host.clusterName, node: host.node, body: .copy(copy))
+            return makeBackup(of: copy.snapshot, body: .copy(copy))
         }
         let place = try BackupPlace(in: openBackups)
         var attempts = 3
@@ -65,7 +66,7 @@ extension Raft {
             let body = BackupBody(of: snapshot.id, in: self, place: place)
             do {
                 try await body.use { _ in }
-                return RaftBackup(snapshot: snapshot, clusterName: host.clusterName, node: host.node, body: .file(body))
+                return makeBackup(of: snapshot, body: .file(body))
             } catch {
                 // A newer snapshot may have replaced this one before it was opened.
                 attempts -= 1
@@ -73,13 +74,23 @@ extension Raft {
             }
         }
     }
+
+    /// The number of this node's backups that were read to their end.
+    package var completedBackups: UInt64 { openBackups.completed.withLock { $0 } }
+
+    private func makeBackup(of snapshot: Snapshot, body: RaftBackup.Body) -> RaftBackup {
+        var backup = RaftBackup(snapshot: snapshot, clusterName: host.clusterName, node: host.node, body: body)
+        backup.didComplete = { [openBackups] in openBackups.completed.withLock { $0 += 1 } }
+        return backup
+    }
 }
 
 /// One of the places for open backups, which are limited because each holds a file and a thread.
 final class BackupPlace: Sendable {
-    /// The number of places that a node has given out.
+    /// The number of places that a node has given out, and of the backups that were completed in them.
     final class Count: Sendable {
         fileprivate let value = Mutex(0)
+        fileprivate let completed = Mutex<UInt64>(0)
     }
 
     private static let most = 4

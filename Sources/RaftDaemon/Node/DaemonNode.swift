@@ -129,6 +129,7 @@ package final class DaemonNode: Service {
         raft.setMemberAddresses(
             Dictionary(configuration.members.map { ($0.id, [$0.address]) }, uniquingKeysWith: { $0 + $1 }))
         let raftService = makeService(of: raft, machine: machineModule, context: context)
+        raftService.metrics.health.setDeployment(Deployment(context, registry))
         do {
             if servers.metrics == nil { servers.metrics = try await listenForMetrics(context, threads: threads) }
             try await raftService.clients.start(

@@ -38,6 +38,14 @@ enum AdvertisedAddresses {
         return addresses.filter { $0.hasPrefix("tcp:") } + addresses.filter { !$0.hasPrefix("tcp:") }
     }
 
+    /// Returns the URL of a node's page for operators; nil if a link from another member's page cannot reach it.
+    static func page(listening: [String], members: [String], hasTLS: Bool) -> String? {
+        let isOneHost = !members.contains(where: isReachableFromOutside)
+        return forClients(given: [], listening: listening, members: members)
+            .first { isOneHost ? $0.hasPrefix("tcp:") : isReachableFromOutside($0) }
+            .map { "\(hasTLS ? "https" : "http")://\($0.dropFirst("tcp:".count))/" }
+    }
+
     /// Returns whether programs on other hosts can connect to `address`.
     static func isReachableFromOutside(_ address: String) -> Bool {
         guard let address = try? RaftAddress(address), case .tcp = address.kind else { return false }

@@ -31,6 +31,7 @@ package final class HealthMonitor: Sendable {
         var inbox = Inbox()
         var problems: [ReportedProblem] = []
         var gatewayProblems: (@Sendable () -> [RaftProblem])?
+        var deployment: Deployment?
         /// A copy of that of the monitor's thread.
         var readiness = Readiness()
         /// The time at which the driver was asked for a look; nil if it has answered.
@@ -59,6 +60,7 @@ package final class HealthMonitor: Sendable {
         var found = NodeProblems()
         /// Whether the state machine was asked for its metrics. No survey waits for them.
         var isMeasuring = false
+        var memory = ClusterMemory()
         /// The last entry at which a majority of the members had the same digest.
         var lastDecided = LogIndex.zero
         var nextSurvey = Duration.zero
@@ -79,6 +81,7 @@ package final class HealthMonitor: Sendable {
     /// The silence after which a connected member counts as lost.
     private let silenceLimit: Duration
     private let disk: DiskGauge?
+    private let completedBackups: @Sendable () -> UInt64
     private let refusals: RefusalHistory
     private let digests: @Sendable () -> [IndexedDigest]
     private let recordVerdict: @Sendable (DigestVerdict, LogIndex) -> Void
@@ -101,6 +104,7 @@ package final class HealthMonitor: Sendable {
         self.clock = clock
         silenceLimit = max(.seconds(3), raft.options.electionTimeout.upperBound * 2)
         disk = raft.dataDirectory.map { DiskGauge(directory: $0) }
+        completedBackups = { raft.completedBackups }
         refusals = raft.refusals
         digests = { raft.digests }
         recordVerdict = { raft.record($0, at: $1) }
@@ -169,6 +173,9 @@ package final class HealthMonitor: Sendable {
     /// Makes the node unready, because it is about to stop.
     func announceShutdown() { shared.withLock { $0.isStopping = true } }
 
+    /// Sets the way in which the node's daemon runs. Without this call, the node counts as embedded.
+    package func setDeployment(_ deployment: Deployment) { shared.withLock { $0.deployment = deployment } }
+
     /// Ends the monitor and its surveys. Further calls have no effect.
     func stop() {
         let callers = shared.withLock { shared in
@@ -194,6 +201,9 @@ package final class HealthMonitor: Sendable {
     }
 
     // MARK: The monitor's thread
+
+    /// The time of day, in milliseconds since 1970.
+    private var timeOfDay: UInt64 { WallClock.nanoseconds() / 1_000_000 }
 
     private func advance() {
         work.withLock { work in
@@ -252,6 +262,7 @@ package final class HealthMonitor: Sendable {
         work.isLooking = false
         work.reports = work.reports.filter { vitals.connected.contains($0) && now - $1.time <= silenceLimit }
         work.unanswered = work.unanswered.filter { vitals.connected.contains($0.key) }
+        work.memory.record(snapshots: vitals.metrics.snapshots.taken, backups: completedBackups(), at: timeOfDay)
         let status = vitals.metrics.status
         let leader = status.leader.flatMap { work.reports[$0.id]?.report }
         work.readiness.record(sample(vitals, leader: leader), at: now)
@@ -262,6 +273,7 @@ package final class HealthMonitor: Sendable {
         own.figures = work.found.figures
         if !work.askers.isEmpty {
             var report = own.forPeers
+            report.maintenance = work.memory.times
             report.refusals = refusals.latest(through: status.appliedIndex)
             send(WireJSON.encode(report), Array(exchange(&work.askers, with: [])))
         }
@@ -300,13 +312,16 @@ package final class HealthMonitor: Sendable {
         for index in view.own.digests.map(\.index) where index > work.lastDecided {
             guard let verdict = view.verdict(at: index) else { continue }
             recordVerdict(verdict, index)
-            if verdict != .undecided { work.lastDecided = index }
+            guard verdict != .undecided else { continue }
+            work.lastDecided = index
+            work.memory.recordComparison(at: timeOfDay)
         }
     }
 
     private func finish(_ view: ClusterView, _ work: inout Work, at now: Duration) {
         work.phase = .idle
         compareDigests(in: view, &work)
+        let view = work.memory.complete(view, at: timeOfDay)
         let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
         for caller in callers { caller(view) }
         if !exchange(&work.isMeasuring, with: true) {
@@ -349,6 +364,7 @@ package final class HealthMonitor: Sendable {
         }
         report.snapshot = state == .snapshot ? vitals.snapshot : nil
         (report.usedBytes, report.freeBytes) = disk?.bytes ?? (nil, nil)
+        report.deployment = shared.withLock { $0.deployment }
         // A read that is relayed to the leader counts as failed here.
         let asked = reads.linearizable &+ reads.lease &+ reads.follower &+ reads.bounded &+ reads.stale
         report.reads = asked - min(asked, reads.failed)

@@ -10,6 +10,7 @@ final class OfferedBackups<Machine: StateMachine>: Job {
     private struct Offer {
         let size: UInt64
         let read: @Sendable (UInt64, Int) async throws -> [UInt8]
+        let didComplete: @Sendable () -> Void
         var bytesRead: UInt64 = 0
         var isEndRead = false
         var lastRead: Instant
@@ -47,7 +48,8 @@ final class OfferedBackups<Machine: StateMachine>: Job {
         }
         guard !Task.isCancelled else { throw RaftError(.cancelled, "the client has disconnected") }
         let id = BackupID(node: backup.node, number: .random(in: 0 ... .max))
-        let offer = Offer(size: backup.snapshot.size, read: backup.makeReader(), lastRead: raft.now)
+        let offer = Offer(
+            size: backup.snapshot.size, read: backup.makeReader(), didComplete: backup.didComplete, lastRead: raft.now)
         // Other calls may have taken the room meanwhile.
         while !add(offer, as: id.number) { try makeRoom() }
         raft.timedQueue.schedule(self, at: raft.now)
@@ -79,7 +81,10 @@ final class OfferedBackups<Machine: StateMachine>: Job {
             if offer.size - offset <= UInt64(bytes.count) { offers[id.number]?.isEndRead = true }
             return offers[id.number]?.isFinished == true
         }
-        if isFinished { raft.timedQueue.schedule(self, at: raft.now) }
+        if isFinished {
+            offer.didComplete()
+            raft.timedQueue.schedule(self, at: raft.now)
+        }
         return bytes
     }
 

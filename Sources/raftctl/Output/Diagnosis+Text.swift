@@ -14,6 +14,9 @@ extension Diagnosis {
             let head = ["\(problem.severity.rawValue): \(problem.message)", "  \(problem.advice):"]
             return lines(head + (steps.isEmpty ? ["    \(problem.command)"] : steps))
         }
+        if let (advice, command) = lastResort {
+            parts.append(lines(["last resort:"] + (command.map { ["  \(advice):", "    \($0)"] } ?? ["  \(advice)"])))
+        }
         if !members.isEmpty {
             let version = membership.machineVersion
             parts.append(table + lines(libraries + (version > 1 ? ["state machine version \(version)"] : [])))

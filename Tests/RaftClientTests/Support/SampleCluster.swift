@@ -27,6 +27,7 @@ struct SampleCluster: Sendable {
             status.appliedIndex = 100
             status.lastIndex = 100
             reports[member.id] = MemberReport(status, state: .ready)
+            reports[member.id]?.deployment = Deployment(of: member.id, .systemd, name: "raftd@\(member.id)")
         }
     }
 

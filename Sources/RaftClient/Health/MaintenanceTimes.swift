@@ -1,0 +1,20 @@
+/// The times of a cluster's last snapshot, backup and comparison of states, in milliseconds since 1970.
+///
+/// They are not on disk. Members learn them from each other, so they last as long as one member runs.
+package struct MaintenanceTimes: Hashable, Codable, Sendable {
+    /// The time at which a member last took a snapshot.
+    package var snapshot: UInt64?
+    /// The time at which a backup was last read to its end.
+    package var backup: UInt64?
+    /// The time at which a majority last had the same digest (rule C16).
+    package var verify: UInt64?
+
+    package init() {}
+
+    /// Adopts the later times of another member. It drops those in the future, which would hide all events until then.
+    package mutating func merge(_ other: Self, now: UInt64) {
+        for event in [\Self.snapshot, \.backup, \.verify] {
+            self[keyPath: event] = [self, other].compactMap { $0[keyPath: event] }.filter { $0 <= now }.max()
+        }
+    }
+}

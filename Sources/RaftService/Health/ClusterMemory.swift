@@ -1,0 +1,36 @@
+import RaftClient
+import RaftCore
+import RaftMembership
+
+/// The facts for operators that a node keeps when the member that has reported them is gone.
+struct ClusterMemory {
+    private(set) var times = MaintenanceTimes()
+    private var deployments: [NodeID: Deployment] = [:]
+    private var snapshots: UInt64 = 0
+    private var backups: UInt64 = 0
+
+    /// Records the numbers of this node's snapshots and backups. All times are in milliseconds since 1970.
+    mutating func record(snapshots: UInt64, backups: UInt64, at time: UInt64) {
+        if exchange(&self.snapshots, with: snapshots) < snapshots { times.snapshot = time }
+        if exchange(&self.backups, with: backups) < backups { times.backup = time }
+    }
+
+    mutating func recordComparison(at time: UInt64) { times.verify = time }
+
+    /// Learns from the reports in a view, and returns that view with all that is known.
+    mutating func complete(_ view: ClusterView, at time: UInt64) -> ClusterView {
+        let own = view.own.status
+        for report in view.others where report.status.cluster == own.cluster {
+            let node = report.status.node
+            deployments[node] = report.deployment ?? Deployment(of: node, .embedded)
+            deployments[node]?.node = node
+            times.merge(report.maintenance ?? MaintenanceTimes(), now: time)
+        }
+        deployments = deployments.filter { own.membership.kind(of: $0.key) != nil }
+        let present = Set(view.others.map(\.status.node))
+        var view = view
+        view.absent = deployments.values.filter { !present.contains($0.node) }.sorted { $0.node < $1.node }
+        view.own.maintenance = times
+        return view
+    }
+}
