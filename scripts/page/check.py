@@ -76,6 +76,21 @@ def save_pictures(name):
             sys.exit(f"FAILED: {name}-{look}.png: the page is wider than the screen")
 
 
+def expect_links(what, selector, cluster, viewer):
+    expect_script(what, f"[...document.querySelectorAll('{selector} a')].map(link => link.href)",
+                  [cluster.pages[node] for node in NODES if node != viewer])
+
+
+def check_service(cluster, viewer):
+    expect_text("the store shows its keys", "#figures", r"Keys 1\b")
+    expect_text("the store shows its size against the limit", "#figures", r"Size [\d.]+\w*B of [\d.]+.iB")
+    expect_links("the other members have links", "#members", cluster, viewer)
+    expect_text("a new cluster has no backup and no comparison", "#maintenance", "backup – unknown Last verify – unknown")
+    cluster.must("backup", f"{cluster.directory}/backup")
+    cluster.must("verify")
+    expect_text("a follower knows the ages of snapshot, backup and verify", "#maintenance", r"^(Last \w+ \d+s ago ?){3}$")
+
+
 def check_healthy(cluster):
     """Leaves the browser at a follower, and returns it and the leader."""
     visit(cluster.pages[1])
@@ -85,8 +100,8 @@ def check_healthy(cluster):
     visit(cluster.pages[viewer])
     for node in NODES:
         role = "leader" if node == leader else "follower"
-        expect_text(f"a follower shows role, lag and disk of node {node}", row(node),
-                    rf"{role} ready \d+ [\d,]+ [\d,]+ [\d.]+.iB [\d.]+.iB$")
+        expect_text(f"a follower shows role, release, lag and disk of node {node}", row(node),
+                    rf"{role} ready \d+\.\d+\.\d+ \d+ [\d,]+ [\d,]+ [\d.]+.iB [\d.]+.iB$")
     expect_text("there is no problem", "#problems", "^$")
     expect_text("throughput has values", "#throughput .legend", r"writes [1-9][\d,]+ reads [1-9]")
     expect_script("a relayed read counts once, so there are four for ten writes", """{
@@ -95,6 +110,7 @@ def check_healthy(cluster):
     expect_text("latency has values", "#latency .legend", r"median [\d.]+ 99th percentile [\d.]+")
     expect_script("all four lines are drawn", f"""[...document.querySelectorAll(".plot .series")]
         .filter(line => line.getAttribute("d").split("L").length > {90 if options.readme else 10}).length""", 4, 180)
+    check_service(cluster, viewer)
     save_pictures("healthy")
     return viewer, leader
 
@@ -102,10 +118,12 @@ def check_healthy(cluster):
 def check_killed_leader(cluster, old):
     cluster.kill(old)
     leader = int(expect_text("another node leads", "#headline", rf"is degraded Node ([^{old}]) leads.* cannot lose")[1])
-    expect_text("the problem comes with a command", "#problems", rf"^Node {old} .* systemctl start raftd@{old} Copy$")
+    expect_text("the problem comes with a command", "#problems", rf"^Node {old} .* raftd run --config FILE_OF_NODE_{old} Copy$")
     expect_text("the killed node is unreachable", row(old), r"voter unreachable for \d\ds")
     expect_text("the election is in the list", "#events", rf"Node {leader} leads in term")
     expect_text("the election is on the time line", "#timeline g", rf"node {leader} leads in term")
+    expect_text("the age of the backup outlives its node", "#maintenance", r"backup \d+. ago")
+    expect_text("there is no last resort while a quorum exists", "#resort", "^$")
     expect_script("the tab has the health", "document.title", "^demo: degraded$")
     save_pictures("killed-leader")
     if options.readme:
@@ -122,13 +140,13 @@ def check_keyboard(killed):
     expect_text("the first stop of the keyboard is the command, and keeps the focus", ":focus", "^Copy$")
     browser.call("Browser.grantPermissions", permissions=["clipboardReadWrite", "clipboardSanitizedWrite"])
     browser.press("Enter")
-    expect_script("Enter copies it", "navigator.clipboard.readText()", f"^systemctl start raftd@{killed}$")
+    expect_script("Enter copies it", "navigator.clipboard.readText()", f"^raftd run --config FILE_OF_NODE_{killed}$")
     # The end of this text changes every second.
     browser.evaluate("""{ const text = document.querySelector("#problems p").firstChild;
         getSelection().setBaseAndExtent(text, 1, text, 6) }""")
     await_updates()
     expect_script("a selection survives updates", "getSelection().toString()", f"^ode {killed}$", seconds=0)
-    browser.evaluate("getSelection().empty(); document.querySelector('#problems button').focus()")
+    browser.evaluate("getSelection().empty(); [...document.querySelectorAll('#members a')].at(-1).focus()")
     browser.press("Tab")
     browser.press("ArrowLeft")
     chosen = expect_text("an arrow key chooses a time in the plots", ".legend time", r"^([\d:]{8}) \1$")[0]
@@ -142,7 +160,7 @@ def check_lagging_follower(cluster, slow, leader):
     cluster.slow.add(slow)
     cluster.start(slow)
     expect_text("a follower behind a slow link is a problem", "#problems", rf"Node {slow} is catching up.* raftctl status")
-    expect_text("its row has the lag", row(slow), r"lagging \d+ [\d,]+ \d+,\d{3} ")
+    expect_text("its row has the lag", row(slow), r"lagging \S+ \d+ [\d,]+ \d+,\d{3} ")
     expect_text("the lag stands out", row(slow) + " .marked", r"^[\d,]+$")
     save_pictures("lagging-follower")
     cluster.slow.clear()
@@ -159,7 +177,13 @@ def check_lost_quorum(cluster, viewer):
     for node in set(NODES) - {viewer}:
         cluster.kill(node)
     expect_text("the quorum is lost", "#headline", "is unavailable.* quorum is lost")
-    expect_text("that is the first problem", "#problems li:first-child", "no majority.* Copy$")
+    expect_text("that is the first problem, with a harmless command", "#problems li:first-child", "no majority.* status Copy$")
+    expect_text("recover is not offered at first sight", "#health", "^(?!.*recover).* Last resort, which may lose writes$")
+    browser.evaluate("document.querySelector('#resort summary').focus()")
+    browser.press("Enter")
+    await_updates()
+    expect_text("recover comes last", "#health", f"raftd run .* raftd recover --config FILE --survivor {viewer} Copy$")
+    expect_links("members that are cut off keep their links", "#members", cluster, viewer)
     expect_text("no member leads", "#members", "^(?!.*(?<!no )leader).*no leader")
     expect_text("reads that fail are not throughput", "#throughput .legend", "^writes – reads 0$")
     expect_text("one voter is left", "#voters", "1 of 3")
@@ -173,6 +197,7 @@ def check_lost_node(cluster, viewer):
     expect_text("the page says that its node is gone", "#lost", "connection has failed")
     expect_text("the health is marked as old", "#headline", "^Last known")
     expect_script("the tab says so", "document.title", "no data")
+    expect_links("the page offers those of the others", "#lost", cluster, viewer)
     save_pictures("lost-node")
     for node in NODES:
         cluster.start(node)
@@ -185,14 +210,16 @@ def check_hostile_text(cluster):
     visit(cluster.pages[1])
     expect_text("markup in an address is shown as text", row(2), re.escape(cluster.addresses[2]))
     cluster.kill(3)
-    expect_text("there is a problem to show", "#problems", "Node 3")
+    expect_text("the advice fits a pod", "#problems", "Node 3.* kubectl --namespace shop describe pod raft-3 Copy")
     # A node refuses such text in most places. The page must not rely on that.
     browser.evaluate("""{ const original = fetch, text = %s;
         fetch = async (...call) => new Response(JSON.stringify(await (await original(...call)).json(),
             (key, value) => typeof value === "string" ? text : value)) }""" % json.dumps(HOSTILE + "\u202e\n" + "w" * 200))
-    for selector in ["#cluster", "#headline", "#problems .command", "#members", "#events", "#timeline g"]:
+    for selector in ["#cluster", "#headline", "#problems .command", "#figures", "#members", "#events", "#timeline g"]:
         expect_text(f"markup and invisible characters in {selector} are shown", selector, re.escape(HOSTILE) + "\ufffd{2}w")
     expect_script("no element was made from the text", "document.querySelectorAll('img, [onerror]').length", 0)
+    expect_script("no link was made from the text", "document.querySelectorAll('main a').length", 0)
+    expect_script("a link cannot run a script", "linkTo({ id: 1, page: 'javascript://a:1/' })", None)
     save_pictures("hostile-text")
 
 
@@ -206,7 +233,7 @@ def check_all():
         expect("the console has no errors", lambda: browser.errors, [], seconds=0)
         check_lost_node(cluster, viewer)
         browser.call("Page.navigate", url="about:blank")
-    with PageCluster(socket_name=HOSTILE) as hostile:
+    with PageCluster(socket_name=HOSTILE, in_pods=True) as hostile:
         check_hostile_text(hostile)
         expect("the console still has no errors", lambda: browser.errors, [], seconds=0)
     allowed = {page + path for page in [*cluster.pages.values(), *hostile.pages.values()] for path in ["", "cluster.json"]}

@@ -11,8 +11,9 @@ NODES = [1, 2, 3]
 class PageCluster(Cluster):
     """Members reach each other through proxies, which can be slow, or on Unix sockets whose names contain a text."""
 
-    def __init__(self, socket_name=None):
+    def __init__(self, socket_name=None, in_pods=False):
         super().__init__("raft-page", NODES, binaries())
+        self.in_pods = in_pods  # Whether the nodes get the variables of Kubernetes.
         self.slow = set()  # The nodes that receive only a few bytes a second on each connection.
         free = free_addresses(27100)
         proxies, peers, self.metrics = ({node: next(free) for node in NODES} for _ in range(3))
@@ -33,7 +34,8 @@ class PageCluster(Cluster):
             "members": [f"{other}={self.addresses[other]}" for other in NODES],
             "bootstrap": True,
             "raft": {"election": "1s..2s"},  # A browser on the same host must not cause elections.
-        }))
+        }), {"NOTIFY_SOCKET": "", "KUBERNETES_SERVICE_HOST": "10.0.0.1" if self.in_pods else "",
+             "POD": f"raft-{node}", "NAMESPACE": "shop"})
 
     def reader(self, receiver):
         def read(source):

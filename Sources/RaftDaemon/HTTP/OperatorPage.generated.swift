@@ -93,6 +93,7 @@ extension OperatorPage {
         function duration(milliseconds) {
           const seconds = Math.floor(milliseconds / 1000);
           if (seconds < 120) return `${seconds}s`;
+          if (seconds >= 2 * 86400) return `${Math.floor(seconds / 86400)}d`;
           return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`;
         }
 
@@ -102,6 +103,13 @@ extension OperatorPage {
 
         const headline = (tone, title, ...details) => html("div", { class: "headline" },
           icon(tone), html("div", {}, html("h1", { class: "sentence" }, title), details));
+
+        const copyable = command => command && html("div", { class: "command" },
+          html("code", {}, command), html("button", { type: "button" }, "Copy"));
+
+        /** Returns a link to a member's page; null without a plain address, because a link could also run a script. */
+        const linkTo = ({ id, page }) => /^https?:\/\/([\w.-]+|\[[\da-f:.]+\]):\d+\/$/i.test(page)
+          ? html("a", { href: page, rel: "noreferrer" }, `Node ${id}`) : null;
 
         function showHealth({ health }, isOld) {
           const { members, leader } = health;
@@ -120,8 +128,37 @@ extension OperatorPage {
           show($("#problems"), health.problems.map(({ kind, node, severity, message, advice, command }) =>
             html("li", { "data-key": `${kind} ${node}` },
               labelled(severity, html("strong", {}, sentence(message)), sentence(advice, "muted")),
-              command && html("div", { class: "command" },
-                html("code", {}, command), html("button", { type: "button" }, "Copy")))));
+              copyable(command))));
+
+          const { lastResort } = health;
+          $("#resort").hidden = !lastResort;
+          if (!lastResort) $("#resort").open = false;
+          show($("#resort ul"), lastResort &&
+            html("li", {}, labelled("warning", sentence(lastResort.advice)), copyable(lastResort.command)));
+        }
+
+        const tile = (name, ...value) => html("div", { "data-key": name },
+          html("dt", { class: "sentence muted" }, name), html("dd", {}, value));
+
+        function figureTile({ name, value, limit, unit }) {
+          const text = unit === "bytes" ? bytes : count;
+          return tile(name, html("strong", {}, text(value)), limit > 0 && [
+            " ", html("span", { class: "muted" }, `of ${text(limit)}`),
+            svg("svg", { class: "gauge", "aria-hidden": true, "data-tone": value >= limit ? "critical" : "first" },
+              svg("rect", { class: "shape", height: "100%", width: `${Math.min(100, 100 * value / limit)}%` }))]);
+        }
+
+        /** Shows the figures of the member that has applied the most, and the ages of the cluster's maintenance. */
+        function showService({ health, time: now }) {
+          const [latest] = health.members.filter(({ figures }) => figures?.length > 0)
+            .sort((a, b) => b.appliedIndex - a.appliedIndex);
+          $("#figures").hidden = !latest;
+          show($("#figures"), latest?.figures.map(figureTile));
+          show($("#maintenance"), ["snapshot", "backup", "verify"].map(name => {
+            const time = health.maintenance[name];
+            return tile(`last ${name}`, html("strong", {}, time == null ? "–" : duration(Math.max(0, now - time))),
+              " ", html("span", { class: "muted" }, time == null ? "unknown" : "ago"));
+          }));
         }
 
         /** Returns the tone and the words for the state of a member. */
@@ -135,7 +172,7 @@ extension OperatorPage {
           return [["stopped", "halted", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
         }
 
-        function showMembers({ health }) {
+        function showMembers({ health, id: viewer }) {
           const rows = health.members.map(member => {
             // A number stands out if the member has a problem of one of these kinds.
             const number = (label, text, ...kinds) => {
@@ -146,16 +183,19 @@ extension OperatorPage {
             const role = !member.reachable && member.role === "follower" ? "voter" : member.role;
             return html("tr", { "data-key": member.id },
               html("td", {},
-                html("strong", {}, `Node ${member.id}`), " ", html("code", { class: "muted" }, member.address)),
+                html("strong", {}, member.id !== viewer && linkTo(member) || `Node ${member.id}`),
+                " ", html("code", { class: "muted" }, member.address)),
               html("td", {}, member.id === health.leader ? labelled("leader", html("strong", {}, role)) : role),
               html("td", {}, labelled(...stateOf(member))),
+              html("td", { "data-label": "Release" }, member.release ?? "–",
+                member.library && html("div", { class: "muted" }, member.library)),
               number("Term", count(member.term)),
               number("Applied", count(member.appliedIndex)),
               number("Lag", count(member.lag), "lagging"),
               number("Disk used", bytes(member.usedBytes)),
               number("Disk free", bytes(member.freeBytes), "diskLow", "diskFull"));
           });
-          const none = html("tr", {}, html("td", { class: "muted", colspan: 8 }, "This node knows no members yet."));
+          const none = html("tr", {}, html("td", { class: "muted", colspan: 9 }, "This node knows no members yet."));
           show($("#members"), rows.length > 0 ? rows : none);
         }
 
@@ -314,7 +354,8 @@ extension OperatorPage {
           show($("#lost"), failure != null && headline("critical",
             html("span", { role: "alert" }, `No data from ${cluster ? `node ${cluster.id}` : "this node"}`),
             cluster && sentence(`the data below are ${duration(Date.now() - receivedAt)} old, and may be wrong.`),
-            sentence(`${failure}. This page tries again; the page of another member may work.`, "muted")));
+            sentence(`${failure}. This page tries again; the page of another member may work.`, "muted"),
+            html("p", {}, cluster?.health.members.filter(({ id }) => id !== cluster.id).map(linkTo))));
           show($("#clock"), cluster && `${failure == null ? "Live" : "Last update"} · ${clock(cluster.time)}`);
 
           const level = failure == null ? cluster.health.level : "no data", tone = levelTones.get(level) ?? "critical";
@@ -333,6 +374,7 @@ extension OperatorPage {
           show($("#cluster"), cluster.cluster);
           show($("#viewpoint"), `as node ${cluster.id} sees it`);
           showHealth(cluster, failure != null);
+          showService(cluster);
           showMembers(cluster);
           for (const plot of plots) showPlot(plot, cluster);
           showTimeline(cluster);
@@ -380,7 +422,7 @@ extension OperatorPage {
           };
         }
         $("#more").onclick = () => change({ showsAllEvents: !view.showsAllEvents });
-        $("#problems").onclick = async ({ target }) => {
+        $("#health").onclick = async ({ target }) => {
           if (!target.matches("button")) return;
           // Browsers offer the clipboard only with TLS and on loopback. Elsewhere the user copies the selection.
           const command = target.previousSibling;
@@ -446,7 +488,7 @@ extension OperatorPage {
         header, footer { padding: 1rem .125rem; }
         header strong { margin-right: .375rem; font-size: 1rem; }
         footer { font-size: .75rem; }
-        footer a + a { margin-left: .5rem; }
+        footer a + a, #lost a + a { margin-left: .5rem; }
         main, .plots { display: grid; grid-template-columns: minmax(0, 1fr); gap: .875rem; }
         .card { padding: 1rem 1.25rem; border: 1px solid var(--line); border-radius: .75rem; background: var(--card); }
 
@@ -465,13 +507,14 @@ extension OperatorPage {
         }
         .voter[data-tone=leader] { border-color: var(--tone); background: var(--tone); color: var(--card); }
         .voter[data-tone=critical] { border: 1.5px dashed var(--tone); background: none; color: var(--tone); }
-        #problems li {
+        #health li {
           display: flex; flex-wrap: wrap; justify-content: space-between; align-items: center; gap: .5rem 1.5rem;
           margin-top: .625rem; padding: .75rem 1rem; border: 1px solid var(--line); border-radius: .5rem;
           background: var(--card);
         }
         #problems li:first-child { margin-top: 1rem; }
-        #problems .labelled { flex: 1 1 24rem; }
+        #health .labelled { flex: 1 1 24rem; }
+        summary { width: fit-content; margin-top: .75rem; color: var(--muted); cursor: pointer; }
         .command {
           display: flex; align-items: center; gap: .75rem; padding: .3125rem .3125rem .3125rem .75rem;
           border-radius: .5rem; background: var(--page);
@@ -479,13 +522,22 @@ extension OperatorPage {
         .command code { flex: 1; white-space: pre-wrap; }
         .command code::before { content: "$ "; color: var(--muted); }
 
+        /* Service */
+        #service { display: flex; flex-wrap: wrap; gap: .875rem; }
+        dl { flex: 1 1 24rem; display: flex; flex-wrap: wrap; gap: .75rem 1.25rem; }
+        dl > div { flex: auto; }
+        dt { font-size: .75rem; }
+        dd strong { font-size: 1.25rem; font-variant-numeric: tabular-nums; }
+        .gauge { display: block; width: 8.5rem; height: .375rem; border-radius: .1875rem; background: var(--line); }
+
         /* Members */
         table { width: 100%; margin: -.125rem 0 -.5rem; border-collapse: collapse; }
         th { padding-bottom: .5rem; color: var(--muted); font-size: .75rem; font-weight: 500; text-align: left; }
         td { padding: .5625rem 0; border-top: 1px solid var(--line); }
         th + th, td + td { padding-left: 1rem; }
-        th:nth-child(2) { width: 7.5rem; }
-        th:nth-child(3) { width: 13rem; }
+        th:nth-child(2) { width: 6.5rem; }
+        th:nth-child(3) { width: 11.5rem; }
+        th:nth-child(4) { white-space: nowrap; }
         td:first-child strong { margin-right: .5rem; white-space: nowrap; }
         td code { font-size: .75rem; }
         .number { width: 5.5rem; text-align: right; white-space: nowrap; }
@@ -516,7 +568,7 @@ extension OperatorPage {
           .card { padding: .875rem; }
           #lost { position: static; }
           #voters, thead { display: none; }
-          #problems li { padding: .75rem; }
+          #health li { padding: .75rem; }
           .command { flex: 1 1 100%; }
           table, tbody { display: block; margin: 0; }
           tr { display: grid; grid-template-columns: repeat(3, minmax(0, 1fr)); gap: .375rem .5rem; }
@@ -524,6 +576,7 @@ extension OperatorPage {
           td, td + td, td.number { width: auto; padding: 0; border: 0; text-align: left; white-space: normal; }
           td:first-child { grid-column: 1 / -1; }
           td:nth-child(3) { grid-column: span 2; }
+          td[data-label=Release] { order: 1; grid-column: 1 / -1; display: flex; align-items: baseline; gap: .5rem; }
           td[data-label]::before { content: attr(data-label); display: block; color: var(--muted); font-size: .75rem; }
           td[data-label=Term], td[data-label=Applied] { display: none; }
         }

@@ -32,12 +32,17 @@ enum OperatorPage {
               <div id="voters"></div>
             </div>
             <ul id="problems"></ul>
+            <details id="resort"><summary>Last resort, which may lose writes</summary><ul></ul></details>
+          </section>
+          <section id="service" aria-label="Service">
+            <dl id="figures" class="card"></dl>
+            <dl id="maintenance" class="card"></dl>
           </section>
           <section class="card">
             <table aria-label="Members">
               <thead>
                 <tr>
-                  <th>Member</th><th>Role</th><th>State</th><th class="number">Term</th>
+                  <th>Member</th><th>Role</th><th>State</th><th>Release</th><th class="number">Term</th>
                   <th class="number">Applied</th><th class="number">Lag</th>
                   <th class="number">Disk used</th><th class="number">Disk free</th>
                 </tr>

@@ -89,6 +89,7 @@ function bytes(value) {
 function duration(milliseconds) {
   const seconds = Math.floor(milliseconds / 1000);
   if (seconds < 120) return `${seconds}s`;
+  if (seconds >= 2 * 86400) return `${Math.floor(seconds / 86400)}d`;
   return seconds < 7200 ? `${Math.floor(seconds / 60)}m` : `${Math.floor(seconds / 3600)}h`;
 }
 
@@ -98,6 +99,13 @@ const levelTones = new Map([["healthy", "good"], ["degraded", "warning"], ["unav
 
 const headline = (tone, title, ...details) => html("div", { class: "headline" },
   icon(tone), html("div", {}, html("h1", { class: "sentence" }, title), details));
+
+const copyable = command => command && html("div", { class: "command" },
+  html("code", {}, command), html("button", { type: "button" }, "Copy"));
+
+/** Returns a link to a member's page; null without a plain address, because a link could also run a script. */
+const linkTo = ({ id, page }) => /^https?:\/\/([\w.-]+|\[[\da-f:.]+\]):\d+\/$/i.test(page)
+  ? html("a", { href: page, rel: "noreferrer" }, `Node ${id}`) : null;
 
 function showHealth({ health }, isOld) {
   const { members, leader } = health;
@@ -116,8 +124,37 @@ function showHealth({ health }, isOld) {
   show($("#problems"), health.problems.map(({ kind, node, severity, message, advice, command }) =>
     html("li", { "data-key": `${kind} ${node}` },
       labelled(severity, html("strong", {}, sentence(message)), sentence(advice, "muted")),
-      command && html("div", { class: "command" },
-        html("code", {}, command), html("button", { type: "button" }, "Copy")))));
+      copyable(command))));
+
+  const { lastResort } = health;
+  $("#resort").hidden = !lastResort;
+  if (!lastResort) $("#resort").open = false;
+  show($("#resort ul"), lastResort &&
+    html("li", {}, labelled("warning", sentence(lastResort.advice)), copyable(lastResort.command)));
+}
+
+const tile = (name, ...value) => html("div", { "data-key": name },
+  html("dt", { class: "sentence muted" }, name), html("dd", {}, value));
+
+function figureTile({ name, value, limit, unit }) {
+  const text = unit === "bytes" ? bytes : count;
+  return tile(name, html("strong", {}, text(value)), limit > 0 && [
+    " ", html("span", { class: "muted" }, `of ${text(limit)}`),
+    svg("svg", { class: "gauge", "aria-hidden": true, "data-tone": value >= limit ? "critical" : "first" },
+      svg("rect", { class: "shape", height: "100%", width: `${Math.min(100, 100 * value / limit)}%` }))]);
+}
+
+/** Shows the figures of the member that has applied the most, and the ages of the cluster's maintenance. */
+function showService({ health, time: now }) {
+  const [latest] = health.members.filter(({ figures }) => figures?.length > 0)
+    .sort((a, b) => b.appliedIndex - a.appliedIndex);
+  $("#figures").hidden = !latest;
+  show($("#figures"), latest?.figures.map(figureTile));
+  show($("#maintenance"), ["snapshot", "backup", "verify"].map(name => {
+    const time = health.maintenance[name];
+    return tile(`last ${name}`, html("strong", {}, time == null ? "–" : duration(Math.max(0, now - time))),
+      " ", html("span", { class: "muted" }, time == null ? "unknown" : "ago"));
+  }));
 }
 
 /** Returns the tone and the words for the state of a member. */
@@ -131,7 +168,7 @@ function stateOf({ state, silentMs, snapshot }) {
   return [["stopped", "halted", "diskFull", "diskStalled"].includes(state) ? "critical" : "warning", words];
 }
 
-function showMembers({ health }) {
+function showMembers({ health, id: viewer }) {
   const rows = health.members.map(member => {
     // A number stands out if the member has a problem of one of these kinds.
     const number = (label, text, ...kinds) => {
@@ -142,16 +179,19 @@ function showMembers({ health }) {
     const role = !member.reachable && member.role === "follower" ? "voter" : member.role;
     return html("tr", { "data-key": member.id },
       html("td", {},
-        html("strong", {}, `Node ${member.id}`), " ", html("code", { class: "muted" }, member.address)),
+        html("strong", {}, member.id !== viewer && linkTo(member) || `Node ${member.id}`),
+        " ", html("code", { class: "muted" }, member.address)),
       html("td", {}, member.id === health.leader ? labelled("leader", html("strong", {}, role)) : role),
       html("td", {}, labelled(...stateOf(member))),
+      html("td", { "data-label": "Release" }, member.release ?? "–",
+        member.library && html("div", { class: "muted" }, member.library)),
       number("Term", count(member.term)),
       number("Applied", count(member.appliedIndex)),
       number("Lag", count(member.lag), "lagging"),
       number("Disk used", bytes(member.usedBytes)),
       number("Disk free", bytes(member.freeBytes), "diskLow", "diskFull"));
   });
-  const none = html("tr", {}, html("td", { class: "muted", colspan: 8 }, "This node knows no members yet."));
+  const none = html("tr", {}, html("td", { class: "muted", colspan: 9 }, "This node knows no members yet."));
   show($("#members"), rows.length > 0 ? rows : none);
 }
 
@@ -310,7 +350,8 @@ function showConnection({ cluster, failure, receivedAt }) {
   show($("#lost"), failure != null && headline("critical",
     html("span", { role: "alert" }, `No data from ${cluster ? `node ${cluster.id}` : "this node"}`),
     cluster && sentence(`the data below are ${duration(Date.now() - receivedAt)} old, and may be wrong.`),
-    sentence(`${failure}. This page tries again; the page of another member may work.`, "muted")));
+    sentence(`${failure}. This page tries again; the page of another member may work.`, "muted"),
+    html("p", {}, cluster?.health.members.filter(({ id }) => id !== cluster.id).map(linkTo))));
   show($("#clock"), cluster && `${failure == null ? "Live" : "Last update"} · ${clock(cluster.time)}`);
 
   const level = failure == null ? cluster.health.level : "no data", tone = levelTones.get(level) ?? "critical";
@@ -329,6 +370,7 @@ function render() {
   show($("#cluster"), cluster.cluster);
   show($("#viewpoint"), `as node ${cluster.id} sees it`);
   showHealth(cluster, failure != null);
+  showService(cluster);
   showMembers(cluster);
   for (const plot of plots) showPlot(plot, cluster);
   showTimeline(cluster);
@@ -376,7 +418,7 @@ for (const drawing of document.querySelectorAll(".plot")) {
   };
 }
 $("#more").onclick = () => change({ showsAllEvents: !view.showsAllEvents });
-$("#problems").onclick = async ({ target }) => {
+$("#health").onclick = async ({ target }) => {
   if (!target.matches("button")) return;
   // Browsers offer the clipboard only with TLS and on loopback. Elsewhere the user copies the selection.
   const command = target.previousSibling;
