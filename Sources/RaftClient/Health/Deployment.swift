@@ -1,3 +1,4 @@
+import RaftCore
 package import RaftMembership
 
 /// The way in which a node runs, so that advice names commands that exist there.
