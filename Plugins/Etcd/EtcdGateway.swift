@@ -16,6 +16,8 @@ final class EtcdGateway: Gateway {
         var progressInterval = Duration.seconds(600)
         /// The addresses that MemberList has for this node.
         var clientURLs: [String] = []
+        /// Returns the highest index that another member has applied.
+        var appliedIndexOfOthers: @Sendable () -> LogIndex = { .zero }
         var limits = Limits()
         var tracer = RaftTracer.silent
     }
@@ -36,13 +38,22 @@ final class EtcdGateway: Gateway {
     var applicationProtocols: [String] { ["h2", "http/1.1"] }
 
     func configure(_ channel: any Channel, for client: GatewayClient) throws {
+        try accept(channel, of: client)
+    }
+
+    func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws {
+        try accept(channel, of: client).servesOnlyPages = true
+    }
+
+    @discardableResult
+    private func accept(_ channel: any Channel, of client: GatewayClient) throws -> Connection {
         let loop = channel.eventLoop
         let server = servers.withLock { servers in
             if let known = servers.first(where: { $0.eventLoop === loop }) { return known }
             servers.append(NIOLoopBound(EtcdServer(node, options, on: loop, meter: client.meter), eventLoop: loop))
             return servers[servers.count - 1]
         }
-        try server.value.accept(channel, as: client.role, usesTLS: client.usesTLS)
+        return try server.value.accept(channel, as: client.role, usesTLS: client.usesTLS)
     }
 
     /// Keeps this node's addresses in the store, until the task is cancelled.

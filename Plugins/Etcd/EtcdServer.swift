@@ -12,6 +12,7 @@ final class EtcdServer {
     let loop: any EventLoop
     let node: LoopNode
     let batches: Batches
+    let renewals: RenewalMonitor
     let worker: Worker
     let watches: WatchHub
 
@@ -35,6 +36,7 @@ final class EtcdServer {
         self.loop = loop
         self.node = LoopNode(node, on: loop, meter: meter)
         batches = Batches(self.node, options.limits)
+        renewals = RenewalMonitor(self.node, appliedIndexOfOthers: options.appliedIndexOfOthers)
         worker = Worker(self.node)
         watches = WatchHub(self.node, options.limits)
         self.node.followLeadership { [batches] in batches.repeatNow() }
@@ -44,7 +46,8 @@ final class EtcdServer {
 
     // MARK: Connections
 
-    func accept(_ channel: any Channel, as role: ClientRole, usesTLS: Bool = false) throws {
+    @discardableResult
+    func accept(_ channel: any Channel, as role: ClientRole, usesTLS: Bool = false) throws -> Connection {
         let connection = Connection(channel, role: role, usesTLS: usesTLS, in: self)
         try connection.start()
         let id = ObjectIdentifier(connection)
@@ -53,6 +56,7 @@ final class EtcdServer {
             connections.removeValue(forKey: id)?.closed()
         }
         scheduleTick()
+        return connection
     }
 
     /// Flushes a connection at the end of this turn, so that all its replies take one system call.

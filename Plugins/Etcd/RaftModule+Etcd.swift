@@ -20,6 +20,7 @@ extension RaftModule {
             var options = EtcdGateway.Options()
             options.maximumRequestBytes = try context.bytes("maximumRequestBytes")
             options.progressInterval = try context.duration("progressInterval")
+            options.appliedIndexOfOthers = { context.appliedIndexOfOthers }
             options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
             options.tracer = context.tracer
             return EtcdGateway(node, options)

@@ -1,4 +1,5 @@
 import FileStorage
+import NIOHTTP1
 import RaftCore
 import RaftDaemon
 import TestHelpers
@@ -21,7 +22,8 @@ private let port = SettingKey("port", .integer(in: 1...65535), summary: "The TCP
 private let gateway: RaftModule =
     .gatewayService("http", settings: [port], machine: Counter.self) { context, counter in
         HTTPServer(port: try context.integer("port"), maximumConnections: context.maximumConnections) {
-            await CounterAPI(counter: counter).answer($0)
+            guard context.gatewayIsOpen else { return Response(status: .serviceUnavailable, text: "ask another node") }
+            return await CounterAPI(counter: counter).answer($0)
         }
     }
 

@@ -18,6 +18,8 @@ final class EmbeddedGateway {
     let cluster = TestCluster(KeyValueMachine())
     let loop = EmbeddedEventLoop()
     let server: EtcdServer
+    /// Whether new clients find the gateway closed.
+    var isClosed = false
     private var clients: [Client] = []
     /// The work that the worker has begun, until ``work()`` does it.
     private var offloaded: [() -> Void] = []
@@ -95,7 +97,7 @@ final class Client {
         for channel in [socket, frames] {
             channel?.connect(to: try .init(unixDomainSocketPath: "/test"), promise: nil)
         }
-        try gateway.server.accept(socket, as: role, usesTLS: usesTLS)
+        try gateway.server.accept(socket, as: role, usesTLS: usesTLS).servesOnlyPages = gateway.isClosed
         write(.windowUpdate(windowSizeIncrement: 1 << 30), to: .rootStream)
     }
 

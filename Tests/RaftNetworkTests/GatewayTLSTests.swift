@@ -21,6 +21,11 @@ struct GatewayTLSTests {
             let greeting = "\(client.role) \(client.applicationProtocol ?? "none")"
             try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: greeting))
         }
+
+        func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws {
+            let greeting = "closed \(client.applicationProtocol ?? "none")"
+            try channel.pipeline.syncOperations.addHandler(EchoHandler(greeting: greeting))
+        }
     }
 
     private let directory: TemporaryDirectory
@@ -117,6 +122,18 @@ struct GatewayTLSTests {
                 client.send("hello")
                 #expect(await client.next() == greeting)
                 #expect(await client.next() == "hello")
+            }
+        }
+    }
+
+    @Test("While the gateway is closed, TLS offers only HTTP/1.1")
+    func closed() async throws {
+        try await run { node in
+            let server = try #require((node.services.last?.service as? GatewayService)?.service as? GatewayServer)
+            for (isOpen, greeting) in [(false, "closed http/1.1"), (true, "read h2")] {
+                server.setOpen(isOpen)
+                let client = try await connect("client-read", offering: ["h2", "http/1.1"])
+                #expect(await client.next() == greeting)
             }
         }
     }

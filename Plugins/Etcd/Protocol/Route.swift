@@ -19,6 +19,7 @@ enum Method: Int, CaseIterable {
         }
     }
 
+    var isPage: Bool { [.version, .health, .localHealth, .live, .ready].contains(self) }
     var takesStream: Bool { self == .watch || self == .keepAlive }
     var givesStream: Bool { takesStream || self == .observe || self == .snapshot }
     /// Whether the call may last for any time.

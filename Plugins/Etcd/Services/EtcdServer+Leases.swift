@@ -98,7 +98,9 @@ final class KeepAliveStream: CallHandler {
         isRenewing = true
         let leases = exchange(&waiting, with: [])
         call.requestBytes = 1024 + 16 * leases.count
+        server.renewals.add(call)
         server.batches.renew(leases, for: call) { [self] result in
+            server.renewals.remove(call)
             isRenewing = false
             switch result {
             case .success(let (times, revision)):
@@ -112,6 +114,6 @@ final class KeepAliveStream: CallHandler {
         }
     }
 
-    func callEnded() {}
+    func callEnded() { server.renewals.remove(call) }
 }
 #endif

@@ -153,6 +153,7 @@ extension EtcdServer {
                 call.finish(page: #"{"health":"\#(problem == nil)","reason":"\#(problem ?? "")"}"#, status: status)
             }
         }
+        if needsLeader, call.connection.servesOnlyPages { return show(EtcdError.cannotServe.message) }
         // A probe wants its answer now, and not after the next election.
         if needsLeader, !node.hasLeader { return show("RAFT NO LEADER") }
         batches.copyState(linearizable: needsLeader, for: call) { machine in

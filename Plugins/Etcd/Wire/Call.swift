@@ -103,7 +103,7 @@ final class Call {
     private(set) var httpStatus = 200
     private(set) var contentType = "application/json"
 
-    /// Creates a call. If its path is unknown, or a web page has sent it, it has failed already.
+    /// Creates a call. It has failed already if its path is unknown, a web page has sent it, or the gateway is closed.
     init(_ id: Int, _ head: RequestHead, on connection: Connection) {
         let route = Result { () throws(EtcdError) -> Method in
             if head.hasOrigin, !connection.usesTLS { throw EtcdError.webPage }
@@ -120,6 +120,7 @@ final class Call {
         requiresLeader = head.requiresLeader
         deadline = head.timeout.map { now + $0 }
         if !method.takesStream { incompleteSince = now }
+        if connection.servesOnlyPages, (try? route.get())?.isPage != true { fail(EtcdError.cannotServe) }
         if case .failure(let error) = route { fail(error) }
     }
 

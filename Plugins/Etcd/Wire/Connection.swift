@@ -27,6 +27,8 @@ final class Connection {
     var lastProgress: NIODeadline
     /// The memory of the watches of all its calls.
     var watchBytes = 0
+    /// Whether the client has connected while the gateway was closed. Probes are answered, and calls are refused.
+    var servesOnlyPages = false
 
     private let channel: any Channel
     private var socket: SocketHandler?
@@ -65,6 +67,8 @@ final class Connection {
     func speak(http2: Bool) throws {
         let pipeline = channel.pipeline.syncOperations
         if http2 {
+            // A client of gRPC would take the first frame as the sign that it can send calls.
+            guard !servesOnlyPages else { throw EtcdError.cannotServe }
             let handler = HTTP2Transport(self)
             transport = handler
             try pipeline.addHandlers(HTTP2Transport.makeCodec(limits), handler)

@@ -102,7 +102,8 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
             if output.isLast, !call.method.givesStream {
                 headers.add(name: "content-length", value: "\(output.body.reduce(0) { $0 + $1.readableBytes })")
             }
-            if isLastCall { headers.add(name: "connection", value: "close") }
+            // A refused client closes by itself. If its request is still arriving, a close could destroy the reply.
+            if isLastCall || connection.servesOnlyPages { headers.add(name: "connection", value: "close") }
             write(
                 .head(
                     HTTPResponseHead(version: version, status: .init(statusCode: call.httpStatus), headers: headers)

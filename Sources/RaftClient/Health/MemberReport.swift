@@ -20,7 +20,7 @@ package enum MemberState: String, Codable, Sendable {
     package init(from decoder: any Decoder) throws { self = Self(rawValue: try String(from: decoder)) ?? .unknown }
 }
 
-/// A member's report on itself, for operators. Members send it as JSON, so a property that a later release adds must
+/// A member's report on itself. Members send it as JSON, so a property that a later release adds must
 /// be optional. `WireFormat.md` describes it.
 package struct MemberReport: Hashable, Codable, Sendable {
     package var status: RaftStatus
@@ -31,6 +31,8 @@ package struct MemberReport: Hashable, Codable, Sendable {
     package var stateDiffers = false
     /// Whether a write to its disk takes too long (rule D5). The state may name another reason first.
     package var isDiskStalled = false
+    /// The names of its gateways that take calls. Nil if there is none, and for a witness, which cannot serve them.
+    package var openGateways: [String]?
     /// The members that it has lost contact with, and the time since their last message.
     @Silences package var lost: [NodeID: Duration] = [:]
     /// The snapshot that it receives or installs.

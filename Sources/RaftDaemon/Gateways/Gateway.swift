@@ -18,6 +18,14 @@ public protocol Gateway: Sendable {
     /// - Throws: An error to refuse the client. The daemon logs it, and closes the channel.
     func configure(_ channel: any Channel, for client: GatewayClient) throws
 
+    /// Adds handlers that refuse the calls of a new connection, because the node cannot serve.
+    ///
+    /// The daemon calls it in place of ``configure(_:for:)`` while the gateway is closed, and closes the channel after
+    /// two seconds. By default HTTP/1 gets 503, and any other client gets no byte. Implement it to answer probes, or to
+    /// send an error of your protocol.
+    /// - Throws: An error to close the channel at once. The daemon logs it.
+    func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws
+
     /// Does the gateway's work in the background. Default: nothing.
     ///
     /// It starts when the node serves, and may return at any time. When the daemon stops, its task first gets a
@@ -29,6 +37,10 @@ public protocol Gateway: Sendable {
 extension Gateway {
     public var applicationProtocols: [String] { [] }
     public func run() async throws {}
+
+    public func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws {
+        try channel.pipeline.syncOperations.addHandler(UnavailableHandler())
+    }
 }
 
 /// The client of one connection to a gateway.

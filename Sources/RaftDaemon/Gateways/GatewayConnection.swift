@@ -2,10 +2,16 @@ import NIOCore
 import RaftNetwork
 
 /// The handler in front of those of a gateway. It asks them to finish when the daemon stops or has new certificates,
-/// and ends the connection of a member that was removed (rule N3).
+/// and when the gateway closes. It also ends the connection of a member that was removed (rule N3).
 final class GatewayConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
+
+    /// The user event that tells that the gateway has closed.
+    struct GatewayClosed: Sendable {
+        /// The time that is left for the requests under way.
+        let timeout: TimeAmount
+    }
 
     private enum Phase { case open, quiescing, refused }
 
@@ -14,6 +20,7 @@ final class GatewayConnection: ChannelDuplexHandler {
     private let member: CertifiedIdentity?
     private let admit: @Sendable (CertifiedIdentity) -> String?
     private var phase = Phase.open
+    private var hasDeadline = false
 
     /// - Parameter admit: Returns why the owner of a certificate may not be a client, or nil.
     init(_ connection: Listener.Connection, admit: @escaping @Sendable (CertifiedIdentity) -> String?) {
@@ -24,7 +31,8 @@ final class GatewayConnection: ChannelDuplexHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         let isReplaced = if case .replaced? = event as? CertificateEvent { true } else { false }
-        guard isReplaced || event is ChannelShouldQuiesceEvent else {
+        if let closed = event as? GatewayClosed { close(after: closed.timeout) }
+        guard isReplaced || event is ChannelShouldQuiesceEvent || event is GatewayClosed else {
             return context.fireUserInboundEventTriggered(event)
         }
         // The gateway is asked only once.
@@ -47,6 +55,13 @@ final class GatewayConnection: ChannelDuplexHandler {
     private func checkMember() {
         guard let member, phase != .refused, let refusal = admit(member) else { return }
         refuse("the certificate of \(member) is not accepted: \(refusal)")
+    }
+
+    /// Closes the connection later, whatever the gateway does. Only the first call has an effect.
+    func close(after timeout: TimeAmount) {
+        guard !exchange(&hasDeadline, with: true) else { return }
+        let timer = connection.channel.eventLoop.scheduleTask(in: timeout) { [connection] in connection.close() }
+        connection.channel.closeFuture.whenComplete { _ in timer.cancel() }
     }
 
     /// Logs the reason and closes the connection. The gateway gets no further byte.

@@ -34,6 +34,9 @@ public final class GatewayServer: Service {
         }
     }
 
+    /// The longest life of a connection while the gateway is closed. Its requests may wait for a disk that hangs.
+    private static let timeoutWhileClosed = TimeAmount.seconds(2)
+
     /// One thread for each gateway, by name, so that a gateway delays neither the heartbeats nor another gateway.
     ///
     /// They end with the process. A task of a gateway can outlive its connection and the node, and then still passes
@@ -45,6 +48,7 @@ public final class GatewayServer: Service {
     private let eventLoop: any EventLoop
     private let listener: Listener
     private let hasListened = Atomic<Bool>(false)
+    private let isOpen = Atomic<Bool>(true)
 
     /// Creates a server without TLS, for tests of a gateway.
     /// - Parameters:
@@ -61,7 +65,7 @@ public final class GatewayServer: Service {
 
     init(_ gateway: any Gateway, _ options: Options) {
         var options = options
-        options.listener.sockets.applicationProtocols = gateway.applicationProtocols
+        options.listener.sockets.applicationProtocols = ApplicationProtocols(gateway.applicationProtocols)
         self.gateway = gateway
         self.options = options
         eventLoop = Self.threads.withLock { [name = options.name] threads in
@@ -76,7 +80,7 @@ public final class GatewayServer: Service {
     /// - Throws: `TransportError` with one line that says what to do.
     func listen() async throws {
         guard !hasListened.exchange(true, ordering: .relaxed) else { return }
-        let protocols = options.listener.sockets.applicationProtocols
+        let protocols = gateway.applicationProtocols
         if let name = protocols.first(where: { !(1...255).contains($0.utf8.count) }) {
             throw TransportError(
                 "gateway \(options.name) has the application protocol “\(name)”: use a name of 1 to 255 bytes")
@@ -96,6 +100,10 @@ public final class GatewayServer: Service {
             var client = GatewayClient(
                 role: role, applicationProtocol: connection.applicationProtocol, usesTLS: usesTLS)
             client.meter = options.meters.addConnection(connection.channel)
+            guard isOpen.load(ordering: .sequentiallyConsistent) else {
+                handler.close(after: Self.timeoutWhileClosed)
+                return try gateway.configureWhileClosed(connection.channel, for: client)
+            }
             try gateway.configure(connection.channel, for: client)
         } catch {
             handler.refuse("\(error)".onOneLine)
@@ -158,5 +166,17 @@ extension GatewayServer: ProblemReporter {
             advice: "close idle clients, or raise gateways.\(options.name).maximumConnections and the limit of open "
                 + "files")
         return [crowded] + own
+    }
+}
+
+extension GatewayServer: ClosableGateway {
+    package func setOpen(_ isOpen: Bool) {
+        // Probes prefer HTTP/2 if TLS offers it, and would then get no answer.
+        let protocols = gateway.applicationProtocols.filter { isOpen || $0 == "http/1.1" }
+        options.listener.sockets.applicationProtocols?.names = protocols
+        self.isOpen.store(isOpen, ordering: .sequentiallyConsistent)
+        guard !isOpen else { return }
+        let event = GatewayConnection.GatewayClosed(timeout: Self.timeoutWhileClosed)
+        for channel in listener.channels { channel.pipeline.fireUserInboundEventTriggered(event) }
     }
 }

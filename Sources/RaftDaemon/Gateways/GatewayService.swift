@@ -1,11 +1,18 @@
 import Logging
+import RaftClient
+import RaftCore
+import RaftService
+import RaftTracing
 import ServiceLifecycle
 
-/// Runs a gateway. It starts when the node serves, and ends when the daemon stops.
+/// Runs a gateway. It starts when the node serves, is closed while the node cannot, and ends when the daemon stops.
 struct GatewayService: Service {
-    let name: String
+    let availability: GatewayAvailability
     let service: any Service
     let node: DaemonNode
+
+    private var name: String { availability.name }
+    private var health: HealthMonitor { node.metrics.health }
 
     /// - Throws: `DaemonError` if the gateway ends before it is asked to.
     func run() async throws {
@@ -15,18 +22,48 @@ struct GatewayService: Service {
             // The node has stopped, or the daemon is stopping already.
             return
         }
+        health.addGateway(name) { updateAvailability(with: $0, at: $1) }
+        defer { health.removeGateway(name) }
+        async let _ = surveyWhenRemoved()
         var configuration = ServiceGroupConfiguration(
             services: [.init(service: service, successTerminationBehavior: .ignore)],
             logger: Logger(label: name, factory: { _ in SwiftLogNoOpLogHandler() }))
         configuration.maximumGracefulShutdownDuration = .nanoseconds(Int64(node.configuration.clientsDrain))
         var reason = "it returned unexpectedly"
         do {
-            try await ServiceGroup(configuration: configuration).run()
+            try await withGracefulShutdownHandler {
+                try await ServiceGroup(configuration: configuration).run()
+            } onGracefulShutdown: {
+                // The node is still ready during the drain, but other members must not count on this gateway.
+                health.removeGateway(name)
+            }
         } catch {
             reason = "\(error)"
         }
         guard Task.isCancelled || Task.isShuttingDownGracefully else {
             throw DaemonError(.failed, "gateway \(name) failed, and the daemon stops: \(reason)")
         }
+    }
+
+    /// Opens or closes the gateway after a survey, and returns whether it is open.
+    private func updateAvailability(with view: ClusterView, at now: Duration) -> Bool {
+        guard availability.record(view, at: now) else { return availability.isOpen }
+        let isOpen = availability.isOpen
+        (service as? GatewayServer)?.setOpen(isOpen)
+        let reason = isOpen && view.own.state != .ready ? "no other member serves" : health.readiness.reason
+        if isOpen {
+            node.tracer.notice(.gatewayOpened, "gateway \(name) is open again: \(reason)", fields: [.reason(reason)])
+        } else {
+            node.tracer.warning(
+                .gatewayClosed, "gateway \(name) is closed, so that its clients use other members: \(reason)",
+                fields: [.reason(reason)])
+        }
+        return isOpen
+    }
+
+    /// Closes the gateway of a removed node before the next regular survey. Clients would hear meanwhile that there is
+    /// no leader, and some give up their leases then.
+    private func surveyWhenRemoved() async {
+        for await leadership in node.raft.leadership where leadership.role == .removed { health.survey { _ in } }
     }
 }

@@ -4,7 +4,7 @@ import ServiceLifecycle
 
 /// The gateways of a node.
 struct NodeGateways: Sendable {
-    private(set) var services: [(name: String, service: any Service)] = []
+    private(set) var services: [(availability: GatewayAvailability, service: any Service)] = []
     private var meters: [(meters: GatewayMeters, hasListener: Bool)] = []
 
     /// Makes the gateways of the settings, and opens their sockets. Their clients wait until the services run.
@@ -19,14 +19,16 @@ struct NodeGateways: Sendable {
             let own = GatewayMeters(of: name, tracer: context.tracer)
             context.meters = own
             meters.append((own, context.gateway != nil))
+            let availability = GatewayAvailability(name: name)
+            context.availability = availability
             switch try registry.gateway(name).make {
-            case .service(let make): services.append((name, try make(context, raft)))
+            case .service(let make): services.append((availability, try make(context, raft)))
             case .gateway(let make):
                 guard let settings = context.gateway else { preconditionFailure("the registry has read the settings") }
                 let options = try settings.serverOptions(for: raft, context, inherited: inherited[name] ?? [:])
                 let server = GatewayServer(try make(context, raft), options)
                 try await server.listen()
-                services.append((name, server))
+                services.append((availability, server))
             }
         }
     }
@@ -38,9 +40,9 @@ struct NodeGateways: Sendable {
 
     /// The problems of all gateways, each with the name of its gateway.
     var problems: [RaftProblem] {
-        services.flatMap { name, service in
+        services.flatMap { availability, service in
             ((service as? any ProblemReporter)?.problems ?? []).map {
-                RaftProblem("gateway \(name): \($0.message)", advice: $0.advice, severity: $0.severity)
+                RaftProblem("gateway \(availability.name): \($0.message)", advice: $0.advice, severity: $0.severity)
             }
         }
     }

@@ -18,6 +18,8 @@ public struct ModuleContext: Sendable {
     /// The meters of this gateway; nil for other modules, and while settings are only checked.
     var meters: GatewayMeters?
     package let configuration: NodeConfiguration
+    /// The decision whether this gateway is open; nil for other modules.
+    var availability: GatewayAvailability?
     /// The section with the module's settings, such as `storage.file`.
     private var section = ""
 
@@ -51,6 +53,15 @@ public struct ModuleContext: Sendable {
     public var gatewayMeter: GatewayMeter { meters?.meter(on: nil) ?? GatewayMeter() }
     /// Whether clients reach this gateway with TLS at its TCP addresses; false for other modules.
     public var gatewayUsesTLS: Bool { configuration.tls != nil && gateway?.allowInsecureTCP == false }
+    /// Whether this gateway should take calls now. False if the node is removed, or cannot serve while another one can.
+    ///
+    /// The daemon closes a ``Gateway`` itself. A service with its own sockets must refuse calls, and end its streams.
+    public var gatewayIsOpen: Bool { availability?.isOpen ?? true }
+    /// The highest index that another member has applied, as of about a second ago.
+    ///
+    /// With it, a gateway can tell whether a request waits for this node or for the whole cluster. Zero if no other
+    /// member answers, and for other modules.
+    public var appliedIndexOfOthers: LogIndex { availability?.appliedIndexOfOthers ?? .zero }
 
     /// Returns the directory of this node's data (`node.data`).
     /// - Throws: An error that names the setting, when it is not given.

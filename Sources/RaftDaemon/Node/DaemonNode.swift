@@ -206,10 +206,10 @@ package final class DaemonNode: Service {
     /// the node hands over.
     package var services: [ServiceGroupConfiguration.ServiceConfiguration] {
         [.init(service: self)]
-            + servers.gateways.services.map { name, service in
+            + servers.gateways.services.map { availability, service in
                 // If a gateway fails, the other gateways are stopped in order, and the node hands over.
                 .init(
-                    service: GatewayService(name: name, service: service, node: self),
+                    service: GatewayService(availability: availability, service: service, node: self),
                     successTerminationBehavior: .ignore, failureTerminationBehavior: .gracefullyShutdownGroup)
             }
     }

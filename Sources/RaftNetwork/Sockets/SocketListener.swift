@@ -15,7 +15,7 @@ package enum SocketListener {
         /// Whether TCP on the loopback interface is in clear text if there are no certificates.
         package var allowsLoopback = false
         /// The protocols that TLS offers with ALPN, each of 1 to 255 bytes. The channel gets `NegotiatedProtocol`.
-        package var applicationProtocols: [String] = []
+        package var applicationProtocols: ApplicationProtocols?
         /// Whether TLS accepts a process without a certificate. Its channel gets no `CertificateEvent.verified`.
         package var allowsAnonymous = false
         /// Whether a TCP connection waits in the kernel until its first bytes arrive, for some seconds at most. It

@@ -210,7 +210,8 @@ private final class ServerContexts: Sendable {
 
     /// Returns the context for a listener. Reads no files, so it may be called on an event loop.
     func context(for listener: TLSListener) throws -> NIOSSLContext {
-        let variant = Variant(protocols: listener.applicationProtocols, allowsAnonymous: listener.allowsAnonymous)
+        let protocols = listener.applicationProtocols?.names ?? []
+        let variant = Variant(protocols: protocols, allowsAnonymous: listener.allowsAnonymous)
         guard !variant.protocols.isEmpty || variant.allowsAnonymous else { return plain }
         return try others.withLock { others in
             if let context = others[variant] { return context }

@@ -7,7 +7,7 @@ package struct TLSListener: Sendable {
     /// The time for the handshake of a connection.
     let timeout: Duration
     /// The protocols that the listener offers with ALPN, the preferred one first.
-    let applicationProtocols: [String]
+    let applicationProtocols: ApplicationProtocols?
     /// Whether a process without a certificate may connect. Its channel gets no `CertificateEvent.verified`.
     let allowsAnonymous: Bool
     /// Returns why the owner of a certificate may not connect, or nil.
@@ -28,7 +28,8 @@ package struct TLSListener: Sendable {
     ///   - refused: Takes one line that names the other end, its certificate, and what would be right.
     package init(
         _ certificates: Certificates, maximumHandshakes: Int = 256,
-        timeout: Duration = .seconds(5), applicationProtocols: [String] = [], allowsAnonymous: Bool = false,
+        timeout: Duration = .seconds(5), applicationProtocols: ApplicationProtocols? = nil,
+        allowsAnonymous: Bool = false,
         admit: @escaping @Sendable (CertifiedIdentity) -> String?, refused: @escaping @Sendable (String) -> Void
     ) {
         self.certificates = certificates
@@ -44,6 +45,18 @@ package struct TLSListener: Sendable {
     package func secure(_ channel: any Channel) throws {
         try channel.pipeline.syncOperations.addHandler(FirstBytesHandler { handshakes.recordFirstBytes(of: $0) })
         try certificates.addHandlers(to: channel, listener: self)
+    }
+}
+
+/// The protocols that a listener offers with ALPN. Any thread may change them, for later connections.
+package final class ApplicationProtocols: Sendable {
+    private let current: Mutex<[String]>
+
+    package init(_ names: [String]) { current = Mutex(names) }
+
+    package var names: [String] {
+        get { current.withLock { $0 } }
+        set { current.withLock { $0 = newValue } }
     }
 }
 

@@ -13,6 +13,8 @@ import Synchronization
 /// its own, in `advance`. The driver only takes the looks and carries the bytes. Any thread may call this class.
 package final class HealthMonitor: Sendable {
     package typealias Completion = @Sendable (ClusterView?) -> Void
+    /// Returns whether a gateway is open, given a view with only the reports of the last second, and the time.
+    package typealias GatewayDecision = @Sendable (ClusterView, Duration) -> Bool
 
     /// The input from other threads.
     private struct Inbox {
@@ -37,6 +39,8 @@ package final class HealthMonitor: Sendable {
         /// The time at which the driver was asked for a look; nil if it has answered.
         var lookingSince: Duration?
         var observer: (@Sendable (ClusterView) -> Void)?
+        /// The gateways that run, by name.
+        var gateways: [String: (decide: GatewayDecision, isOpen: Bool)] = [:]
         /// The callers of the present survey.
         var callers: [Completion] = []
         var isStopping = false
@@ -70,7 +74,7 @@ package final class HealthMonitor: Sendable {
 
     /// The longest wait for the reports. A later one counts for the next survey.
     private static let timeout = Duration.milliseconds(500)
-    /// The time between two surveys of a node that is not ready, so that it soon notices when it is.
+    /// The time between two surveys of a node that is not ready or has a closed gateway, so that it soon sees a change.
     private static let shortPause = Duration.milliseconds(250)
     /// The times for which the driver may hang before the node is not ready, and before it is not live.
     private static let stall = (ready: Duration.seconds(5), live: Duration.seconds(30))
@@ -170,6 +174,14 @@ package final class HealthMonitor: Sendable {
         shared.withLock { $0.observer = observer }
     }
 
+    /// Asks a gateway after each survey whether it is open, and tells the other members.
+    /// - Parameter decide: Called on the monitor's thread. It must not block.
+    package func addGateway(_ name: String, decide: @escaping GatewayDecision) {
+        shared.withLock { $0.gateways[name] = (decide, true) }
+    }
+
+    package func removeGateway(_ name: String) { shared.withLock { $0.gateways[name] = nil } }
+
     /// Makes the node unready, because it is about to stop.
     func announceShutdown() { shared.withLock { $0.isStopping = true } }
 
@@ -248,7 +260,7 @@ package final class HealthMonitor: Sendable {
         shared.withLock { $0.problems = work.found.problems }
     }
 
-    /// Keeps a report. One that cannot be read is ignored: it is only for operators.
+    /// Keeps a report. One that cannot be read is ignored: consensus does not need it.
     private func receive(_ bytes: [UInt8], from id: NodeID, _ work: inout Work, at now: Duration) {
         // Only the members that were asked have a place, so that others cannot fill the memory.
         guard work.unanswered.removeValue(forKey: id) != nil || work.reports[id] != nil,
@@ -321,6 +333,7 @@ package final class HealthMonitor: Sendable {
     private func finish(_ view: ClusterView, _ work: inout Work, at now: Duration) {
         work.phase = .idle
         compareDigests(in: view, &work)
+        let areGatewaysOpen = updateGateways(with: view, work, at: now)
         let view = work.memory.complete(view, at: timeOfDay)
         let (callers, observer) = shared.withLock { (exchange(&$0.callers, with: []), $0.observer) }
         for caller in callers { caller(view) }
@@ -333,7 +346,27 @@ package final class HealthMonitor: Sendable {
             disk?.measure()
             observer?(view)
         }
-        work.nextSurvey = view.own.state == .ready ? work.nextSecond : min(work.nextSecond, now + Self.shortPause)
+        let serves = view.own.state == .ready && areGatewaysOpen
+        work.nextSurvey = serves ? work.nextSecond : min(work.nextSecond, now + Self.shortPause)
+    }
+
+    /// Lets each gateway decide whether it is open, and returns whether all are.
+    private func updateGateways(with view: ClusterView, _ work: Work, at now: Duration) -> Bool {
+        let recent = work.reports.values.filter { now - $0.time <= .seconds(1) }.map(\.report)
+        var areOpen = true
+        for (name, gateway) in shared.withLock({ $0.gateways }) {
+            let isOpen = gateway.decide(ClusterView(own: view.own, others: recent), now)
+            shared.withLock { $0.gateways[name]?.isOpen = isOpen }
+            if !isOpen { areOpen = false }
+        }
+        return areOpen
+    }
+
+    /// Returns the gateways on which other members can count; nil if there is none.
+    private func openGateways(_ status: RaftStatus) -> [String]? {
+        let names = shared.withLock { $0.gateways.filter(\.value.isOpen).keys.sorted() }
+        let isWitness = status.membership.members.contains { $0.member.id == status.node && $0.isWitness }
+        return names.isEmpty || isWitness ? nil : names
     }
 
     private func sample(_ vitals: NodeVitals, leader: MemberReport?) -> Readiness.Sample {
@@ -354,6 +387,7 @@ package final class HealthMonitor: Sendable {
         let reads = vitals.metrics.reads
         var report = MemberReport(metrics.status, state: state)
         report.hasCommittedInTerm = vitals.hasCommittedInTerm
+        report.openGateways = openGateways(metrics.status)
         report.isDiskStalled = vitals.isDiskStalled
         report.stateDiffers = metrics.stateDiffers
         report.refusalDifference = refusals.difference

@@ -21,7 +21,7 @@ extension EventKind {
         .storageOpened, .storageRecovered, .storageFailed, .diskStalled, .diskFull, .diskShort, .diskRoom,
         .storageRepaired,
         .storageDiscarded, .mapGrown, .storageCompacted, .markMissing, .listenerStarted, .listenerRemoved,
-        .clientConnected, .clientRefused, .sessionOpened, .sessionExpired,
+        .clientConnected, .clientRefused, .gatewayClosed, .gatewayOpened, .sessionOpened, .sessionExpired,
         .nodeStarted, .nodeStopping, .nodeStopped, .configurationIgnored, .configurationHint, .levelChanged,
         .problemCritical, .problemWarning, .problemNotice, .problemEnded, .memoryInsufficient,
         .configurationReloaded, .configurationRefused, .certificatesReplaced, .certificatesRefused,

@@ -25,6 +25,18 @@ extension EventKind {
             "A client was refused. The reason says why.")
     }
 
+    @inlinable package static var gatewayClosed: EventKind {
+        EventKind(
+            "raft.gateway.closed", id: "7a9aae2e69a84683a587ffe1295969d1", level: .warning, fields: "reason",
+            "This node cannot serve, so a gateway sends its clients away. Run raftctl status to see what helps.")
+    }
+
+    @inlinable package static var gatewayOpened: EventKind {
+        EventKind(
+            "raft.gateway.opened", id: "ed61cb3f3dc9477eaa7eb966abcd1eca", level: .notice, fields: "reason",
+            "A gateway takes calls again, because this node is ready, or because no other member serves.")
+    }
+
     @inlinable package static var sessionOpened: EventKind {
         EventKind(
             "raft.session.opened", id: "5ad5d9a4f2e84d0fb2be7b9d1bd0c1b7", level: .debug, fields: "index",

@@ -244,6 +244,34 @@ struct GatewayServerTests {
         #expect(failure.message.contains("status 204") && "\(failure)".contains("without an Origin"))
     }
 
+    @Test("The conformance suite finds a gateway that takes commands while it is closed")
+    func ignoredClosing() async throws {
+        /// Proposes a command for each connection, and then closes it.
+        struct AlwaysOpen: Gateway {
+            let cluster: TestCluster<Register>
+
+            func configure(_ channel: any Channel, for client: GatewayClient) {
+                channel.eventLoop.makeFutureWithTask { try await cluster.propose(1) }
+                    .whenComplete { _ in channel.close(promise: nil) }
+            }
+
+            func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) {
+                configure(channel, for: client)
+            }
+        }
+        let suite = GatewayConformance(
+            Register(), command: { _ in 1 },
+            gateway: { endpoint, cluster in
+                try GatewayServer(AlwaysOpen(cluster: cluster), listeningOn: "tcp:127.0.0.1:\(endpoint.port)")
+            },
+            client: { endpoint, _ in
+                let client = try await LineConnection(to: .init(ipAddress: "127.0.0.1", port: Int(endpoint.port)))
+                _ = await client.next()
+                return .done(nil)
+            })
+        #expect(await suite.check(only: ["serves", "closed"]).failures.map(\.property) == [.closedGateway])
+    }
+
     @Test("The conformance suite finds a gateway that does not end an idle connection")
     func idleConnection() async throws {
         var suite = GatewayConformance(

@@ -15,6 +15,8 @@ extension ConformanceProperty {
         "unknown-outcomes", "A command whose outcome is unknown is reported as unknown, and is not proposed again.",
         rules: "W1"
     )
+    package static let closedGateway = ConformanceProperty(
+        "closed", "A gateway in a GatewayServer takes no command while its node cannot serve, and serves again later.")
     package static let roles = ConformanceProperty(
         "roles", "The command of a client with the role read is refused, and does not reach the cluster.", rules: "N3")
     package static let commandRoles = ConformanceProperty(

@@ -100,6 +100,7 @@ public struct GatewayConformance<Machine: StateMachine>: Sendable {
             (.rejectedCommands, { try await $0.failures([.notLeader, .overloaded, .diskFull, .stopped]) }),
             (.problems, { try await $0.problems() }),
             (.unknownOutcomes, { try await $0.failures([.unknown]) }),
+            (.closedGateway, { try await $0.refusesWhileClosed() }),
             (.roles, { try await $0.refusesReader() }),
             (.commandRoles, { try await $0.limitsWriter() }),
             (.webPages, { try await $0.refusesWebPages() }),

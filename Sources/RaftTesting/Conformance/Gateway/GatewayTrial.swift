@@ -13,6 +13,8 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     private let endpoint: TestEndpoint
     private let cluster: TestCluster<Machine>
     private let group: ServiceGroup
+    /// The gateway's server; nil for a service with its own sockets.
+    private let closable: (any ClosableGateway)?
     private let commands: [Machine.Command]
     /// The service, if it is a `GatewayServer`.
     private let metered: (any MeteredGateway)?
@@ -57,6 +59,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         }
         metered = service as? any MeteredGateway
         if property == .gatewayTraces { metered?.useTracer(tracer) }
+        closable = service as? any ClosableGateway
         group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: [service], logger: Logger(label: "gateway") { _ in SwiftLogNoOpLogHandler() }))
@@ -200,6 +203,23 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
             cluster.failure = nil
             try await call(commands[0])
         }
+    }
+
+    func refusesWhileClosed() async throws {
+        guard let closable else { return }
+        addToHistory("close the gateway, as a node does that cannot serve, and send \(commands[0])")
+        closable.setOpen(false)
+        let start = cluster.calls.count
+        let reply = try await reply(to: commands[0])
+        // The gateway's work in the background may propose other commands.
+        let bytes = (try? Machine.encoded(commands[0])) ?? []
+        guard !cluster.calls[start...].contains(where: { $0.command == bytes }) else {
+            throw failure("the gateway proposed a command while it was closed")
+        }
+        if case .done = reply { throw failure("the command was not proposed, but the client got \(reply)") }
+        addToHistory("open the gateway")
+        closable.setOpen(true)
+        try await call(commands[0])
     }
 
     func refusesReader() async throws {

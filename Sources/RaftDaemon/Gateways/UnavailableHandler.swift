@@ -1,0 +1,29 @@
+import NIOCore
+
+/// The handler for a client of a closed gateway. It answers HTTP/1 with 503, and closes any other connection without a
+/// byte: a client of gRPC takes the first frame of HTTP/2 as the sign that it can send calls.
+final class UnavailableHandler: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+
+    private static let reply = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
+
+    /// The last bytes of the first line so far, where HTTP has its version. Nil after that line.
+    private var tail: [UInt8]? = []
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard let earlier = tail.take() else { return }
+        let bytes = Self.unwrapInboundIn(data).readableBytesView
+        let line = bytes.prefix { $0 != UInt8(ascii: "\r") && $0 != UInt8(ascii: "\n") }
+        let version = (earlier + Array(line)).suffix(" HTTP/1.1".utf8.count)
+        guard line.count < bytes.count else { return tail = Array(version) }
+        guard version.starts(with: " HTTP/1.".utf8) else { return context.close(promise: nil) }
+        // The client closes. If its request is still arriving, a close here could destroy the reply.
+        context.writeAndFlush(NIOAny(ByteBuffer(string: Self.reply)), promise: nil)
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event is ChannelShouldQuiesceEvent { context.close(promise: nil) }
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
+}
