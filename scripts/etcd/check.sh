@@ -11,6 +11,8 @@
 #   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
 #   storage      Kubernetes' own tests of its storage layer pass; their first build takes six minutes of CPU
 #   faults       the guarantees hold while nodes are killed, frozen and cut off, for DURATION seconds (120)
+#   sick         Kubernetes and etcd's Go client go on when one member cannot serve; needs root. FAULTS chooses among
+#                "removed full hung halted", of which each takes a minute. They hit a follower, or with VICTIM=leader the leader
 #   checks       `model` and `faults` find faults that are planted for them
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
 #   bursts       legal, expensive requests cost no election and little memory, and others are served (`make fuzz`)
@@ -42,7 +44,7 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model edges etcd etcdctl patroni kubernetes storage faults checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl patroni kubernetes storage faults sick checks
 for part; do
     echo "== $part"
     case $part in
@@ -71,6 +73,16 @@ for part; do
             ;;
         storage) "$here/kubernetes-storage/run.sh" "${SYSTEM:-raftd}" ;;
         faults) faults --seconds "${DURATION:-120}" ;;
+        sick)
+            [ "$(id -u)" = 0 ] || fail "run this as root: it mounts a small disk, and attaches strace to a node"
+            need openssl openssl
+            need strace strace
+            get_kubernetes
+            (get_go; go build -o "$work/sick-clients" "$here/sick-clients.go")
+            for fault in ${FAULTS:-removed full hung halted}; do
+                $python "$here/sick.py" "$work/sick-clients" "$fault" --victim "${VICTIM:-follower}"
+            done
+            ;;
         checks)
             declare -A found=([none]='no violation' [stale-read]='reply is stale' [early-expiry]='lease ended early'
                 [early-progress]='progress reply is early' [lost-event]='a gap|progress reply is early'
