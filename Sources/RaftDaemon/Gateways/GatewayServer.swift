@@ -146,15 +146,6 @@ public final class GatewayServer: Service {
     func stopListening() async { await listener.stopListening() }
 }
 
-extension GatewayServer: MeteredGateway {
-    package func useTracer(_ tracer: RaftTracer) { options.meters.useTracer(tracer) }
-
-    package var callCounts: (all: UInt64, failed: UInt64) {
-        let counts = options.meters.counts.values
-        return (counts.map(\.calls).reduce(0, &+), counts.flatMap(\.errors.values).reduce(0, &+))
-    }
-}
-
 extension GatewayServer: ProblemReporter {
     /// The gateway's own problems, and a warning while it has nine tenths of the connections that it may have.
     public var problems: [RaftProblem] {
@@ -169,7 +160,14 @@ extension GatewayServer: ProblemReporter {
     }
 }
 
-extension GatewayServer: ClosableGateway {
+extension GatewayServer: GatewayUnderTest {
+    package func useTracer(_ tracer: RaftTracer) { options.meters.useTracer(tracer) }
+
+    package var callCounts: (all: UInt64, failed: UInt64) {
+        let counts = options.meters.counts.values
+        return (counts.map(\.calls).reduce(0, &+), counts.flatMap(\.errors.values).reduce(0, &+))
+    }
+
     package func setOpen(_ isOpen: Bool) {
         // Probes prefer HTTP/2 if TLS offers it, and would then get no answer.
         let protocols = gateway.applicationProtocols.filter { isOpen || $0 == "http/1.1" }

@@ -14,10 +14,9 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     private let cluster: TestCluster<Machine>
     private let group: ServiceGroup
     /// The gateway's server; nil for a service with its own sockets.
-    private let closable: (any ClosableGateway)?
     private let commands: [Machine.Command]
     /// The service, if it is a `GatewayServer`.
-    private let metered: (any MeteredGateway)?
+    private let server: (any GatewayUnderTest)?
     private let spans: MemorySpanExporter
     /// The traces within which the cluster was called.
     private let traces: Shared<[TraceContext]>
@@ -57,9 +56,8 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         } catch {
             throw ConformanceFailure(property, "the gateway cannot be created: \(error)")
         }
-        metered = service as? any MeteredGateway
-        if property == .gatewayTraces { metered?.useTracer(tracer) }
-        closable = service as? any ClosableGateway
+        server = service as? any GatewayUnderTest
+        if property == .gatewayTraces { server?.useTracer(tracer) }
         group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: [service], logger: Logger(label: "gateway") { _ in SwiftLogNoOpLogHandler() }))
@@ -164,22 +162,22 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     }
 
     func countsCalls() async throws {
-        guard let metered else { throw CheckSkipped("the service is not a GatewayServer") }
+        guard let server else { throw CheckSkipped("the service is not a GatewayServer") }
         // A gateway may count a call after it has sent the reply.
-        guard await wait(atMost: suite.timeout, for: { metered.callCounts.all > 0 }) else {
+        guard await wait(atMost: suite.timeout, for: { server.callCounts.all > 0 }) else {
             throw failure("the call was not counted: begin and end it with the meter of the GatewayClient")
         }
-        let before = metered.callCounts
+        let before = server.callCounts
         addToHistory("let the cluster fail with 'diskFull', and send \(commands[0])")
         cluster.failure = RaftError(.diskFull, "the test lets the cluster fail")
         _ = try await reply(to: commands[0])
-        _ = await wait(atMost: suite.timeout) { metered.callCounts.failed > before.failed }
-        let errors = metered.callCounts.failed - before.failed
+        _ = await wait(atMost: suite.timeout) { server.callCounts.failed > before.failed }
+        let errors = server.callCounts.failed - before.failed
         guard errors == 1 else { throw failure("a call that failed was counted as \(errors) errors") }
     }
 
     func tracesCalls() async throws {
-        guard metered != nil else { throw CheckSkipped("the service is not a GatewayServer") }
+        guard server != nil else { throw CheckSkipped("the service is not a GatewayServer") }
         guard RaftTracer.isCompiledIn(.critical) else { throw CheckSkipped("spans are not compiled in") }
         let traces = traces.value
         guard !traces.isEmpty else { throw failure("the command was not proposed within `withTrace` of its call") }
@@ -206,9 +204,9 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     }
 
     func refusesWhileClosed() async throws {
-        guard let closable else { return }
+        guard let server else { return }
         addToHistory("close the gateway, as a node does that cannot serve, and send \(commands[0])")
-        closable.setOpen(false)
+        server.setOpen(false)
         let start = cluster.calls.count
         let reply = try await reply(to: commands[0])
         // The gateway's work in the background may propose other commands.
@@ -218,7 +216,7 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
         }
         if case .done = reply { throw failure("the command was not proposed, but the client got \(reply)") }
         addToHistory("open the gateway")
-        closable.setOpen(true)
+        server.setOpen(true)
         try await call(commands[0])
     }
 
