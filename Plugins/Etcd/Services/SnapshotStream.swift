@@ -70,7 +70,7 @@ final class SnapshotStream: CallHandler {
 
     func resumeReplies() { if call.hasRoom { waiting.take()?.promise.succeed() } }
 
-    /// A node has few places for backups, so a client that does not read loses its place.
+    /// A node has few slots for backups, so a client that does not read loses its slot.
     func tick(at now: NIODeadline) {
         guard let waiting, now - waiting.since >= server.options.limits.stall else { return }
         call.fail(EtcdError(.deadlineExceeded, "the client has stopped reading the snapshot"))

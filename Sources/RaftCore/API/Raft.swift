@@ -26,7 +26,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     let isWrapper: Bool
     /// Whether the state machine keeps its state on disk.
     package let isStored: Bool
-    let openBackups = BackupPlace.Count()
+    let openBackups = BackupSlot.Count()
     /// Returns the problems of a state on disk. Any thread may call it.
     package let machineProblems: @Sendable () -> [RaftProblem]
     private let termination: Termination

@@ -58,12 +58,12 @@ extension Raft {
             }.get()
             return makeBackup(of: copy.snapshot, body: .copy(copy))
         }
-        let place = try BackupPlace(in: openBackups)
+        let slot = try BackupSlot(in: openBackups)
         var attempts = 3
         while true {
             let snapshot = try await snapshot()
             guard !snapshot.isWithoutBody else { throw .noStateToBackUp(host.node, leader: await status().leader) }
-            let body = BackupBody(of: snapshot.id, in: self, place: place)
+            let body = BackupBody(of: snapshot.id, in: self, slot: slot)
             do {
                 try await body.use { _ in }
                 return makeBackup(of: snapshot, body: .file(body))
@@ -85,9 +85,9 @@ extension Raft {
     }
 }
 
-/// One of the places for open backups, which are limited because each holds a file and a thread.
-final class BackupPlace: Sendable {
-    /// The number of places that a node has given out, and of the backups that were completed in them.
+/// One of the slots for open backups, which are limited because each holds a file and a thread.
+final class BackupSlot: Sendable {
+    /// The number of slots that a node has given out, and of the backups that were completed in them.
     final class Count: Sendable {
         fileprivate let value = Mutex(0)
         fileprivate let completed = Mutex<UInt64>(0)
@@ -113,14 +113,14 @@ final class BackupPlace: Sendable {
 package final class BackupBody: Sendable {
     private let id: SnapshotID
     private let queue: any SerialQueue
-    private let place: BackupPlace
+    private let slot: BackupSlot
     private let open: @Sendable () throws -> any SnapshotReader
     private let reportDamage: @Sendable (any Error) -> Void
     private let reader = Mutex<(any SnapshotReader)?>(nil)
 
-    init<Machine>(of id: SnapshotID, in raft: Raft<Machine>, place: BackupPlace) {
+    init<Machine>(of id: SnapshotID, in raft: Raft<Machine>, slot: BackupSlot) {
         self.id = id
-        self.place = place
+        self.slot = slot
         queue = raft.makeSnapshotQueue()
         open = { try raft.openBody(of: id) }
         reportDamage = { raft.reportDamage(of: id, $0) }

@@ -10,15 +10,15 @@ package final class StateCopy: Sendable {
     /// The view, which one thread at a time writes.
     private let view: Mutex<any SnapshotView>
     private let record: [UInt8]
-    private let place: BackupPlace
+    private let slot: BackupSlot
 
     /// Reads the whole state, which blocks.
-    fileprivate init(of state: StateView, as position: Snapshot, place: BackupPlace) throws {
+    fileprivate init(of state: StateView, as position: Snapshot, slot: BackupSlot) throws {
         let record = state.sessions.encode()
         snapshot = try SnapshotBody.encode(state.machine, record: record, as: position) { _ in }
         view = Mutex(state.machine)
         self.record = record
-        self.place = place
+        self.slot = slot
     }
 
     /// Passes the body to `output`, in pieces. Blocks.
@@ -83,8 +83,8 @@ struct CopyRequest: Sendable {
 extension Raft {
     /// Makes a copy of what a state on disk has applied. The callback runs on any queue, and must not block.
     func copyState(completion: @escaping @Sendable (Result<StateCopy, RaftError>) -> Void) {
-        let place: BackupPlace
-        do { place = try BackupPlace(in: openBackups) } catch { return completion(.failure(error)) }
+        let slot: BackupSlot
+        do { slot = try BackupSlot(in: openBackups) } catch { return completion(.failure(error)) }
         let request = CopyRequest { [self] result in
             switch result {
             case .failure(let error): completion(.failure(error))
@@ -92,7 +92,7 @@ extension Raft {
                 let queue = makeSnapshotQueue()
                 queue.schedule(
                     ClosureJob {
-                        let copy = Result { try StateCopy(of: view, as: position, place: place) }
+                        let copy = Result { try StateCopy(of: view, as: position, slot: slot) }
                         completion(copy.mapError(RaftError.notCopied))
                     })
                 queue.stop()
