@@ -61,6 +61,11 @@ public struct StreamPart<Query: Sendable, Answer: Sendable>: Sendable {
 }
 
 /// The event after which a node asks for the next part of a stream, as soon as the reader is ready for it.
+///
+/// Later releases may add cases, so a `switch` needs a `default`.
+#if hasAttribute(nonexhaustive)
+@nonexhaustive
+#endif
 public enum StreamTrigger: Hashable, Sendable {
     /// No event: the next part is ready.
     case immediate
