@@ -13,7 +13,6 @@ final class GatewayTrial<Machine: StateMachine>: Sendable {
     private let endpoint: TestEndpoint
     private let cluster: TestCluster<Machine>
     private let group: ServiceGroup
-    /// The gateway's server; nil for a service with its own sockets.
     private let commands: [Machine.Command]
     /// The service, if it is a `GatewayServer`.
     private let server: (any GatewayUnderTest)?
