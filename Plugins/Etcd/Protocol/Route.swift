@@ -19,7 +19,7 @@ enum Method: Int, CaseIterable {
         }
     }
 
-    var isPage: Bool { [.version, .health, .localHealth, .live, .ready].contains(self) }
+    var isPage: Bool { [.version, .health, .healthWithoutAlarm, .localHealth, .live, .ready].contains(self) }
     var takesStream: Bool { self == .watch || self == .keepAlive }
     var givesStream: Bool { takesStream || self == .observe || self == .snapshot }
     /// Whether the call may last for any time.
@@ -87,7 +87,7 @@ enum Route {
     static func name(of method: Method) -> String? {
         switch method {
         case .version: "/version"
-        case .health, .localHealth: "/health"
+        case .health, .healthWithoutAlarm, .localHealth: "/health"
         case .live: "/livez"
         case .ready: "/readyz"
         default: calls.first { $0.method == method }?.grpc
