@@ -155,8 +155,6 @@ let development: [Target] = [
     example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
     exampleModule(
         "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
-    exampleModule(
-        "TCPTransportExample", ["RaftCore", "RaftTransportUnix", nioCore, nioPosix], in: "Examples/TCPTransport"),
 
     // Tests. They also import what their dependencies import.
     module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
@@ -173,7 +171,7 @@ let development: [Target] = [
     tests("RaftMemoryTests", ["RaftMemory", "TestHelpers"]),
     tests("RaftStorageLMDBTests", ["RaftStorageLMDB", "RaftCrashRecorder", "RaftProof", "TestHelpers"]),
     tests(
-        "RaftTransportUnixTests", ["RaftTransportUnix", "TCPTransportExample", "RaftProof", "TestHelpers"],
+        "RaftTransportUnixTests", ["RaftTransportUnix", "RaftProof", "TestHelpers"],
         exclude: ["Golden"]),
     tests("RaftNetworkTests", ["RaftDaemon", "RaftKeyValue", "RaftTesting", "TestHelpers", nioEmbedded]),
     tests("RaftTracingTests", ["RaftTracingJournald", "TestHelpers"]),

@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 package=$PWD
 mkdir -p .build/templates
 cd .build/templates
-for kind in machine storage sink gateway; do
+for kind in machine storage transport sink gateway; do
     rm -rf "my-$kind"
     "$raftd" new "$kind" "my-$kind" --package "$package" >/dev/null
     echo "-- $kind"

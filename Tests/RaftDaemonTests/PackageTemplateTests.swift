@@ -42,6 +42,7 @@ struct PackageTemplateTests {
             switch kind {
             case .machine: .machine("word-counter") { _ in Register() }
             case .storage: .storage("word-counter") { _ in .memory }
+            case .transport: .transport("word-counter") { _ in .memory("1", on: MemoryNetwork()) }
             case .sink:
                 .sink("word-counter", settings: [SettingKey("file", .path, summary: "A file")]) { _ in
                     MemorySink()

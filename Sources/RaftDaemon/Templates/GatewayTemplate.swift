@@ -3,12 +3,7 @@ extension PackageTemplate {
     var gateway: Parts {
         Parts(
             summary: "A gateway for clients that speak a protocol of their own",
-            products: ["RaftDaemon", "RaftKeyValue"], testProducts: ["RaftTesting"],
-            otherPackages: [".package(url: \"https://github.com/apple/swift-nio\", from: \"2.101.0\")"],
-            otherProducts: [
-                ".product(name: \"NIOCore\", package: \"swift-nio\")",
-                ".product(name: \"NIOPosix\", package: \"swift-nio\")",
-            ],
+            products: ["RaftDaemon", "RaftKeyValue"], testProducts: ["RaftTesting"], usesNIO: true,
             source: """
                 import NIOCore
                 import RaftDaemon

@@ -2,7 +2,7 @@ import FoundationEssentials
 
 /// The package that the command `new` writes: a module, its test, and a daemon that has it.
 package struct PackageTemplate: Sendable {
-    package enum Kind: String, CaseIterable, Sendable { case machine, storage, sink, gateway }
+    package enum Kind: String, CaseIterable, Sendable { case machine, storage, transport, sink, gateway }
 
     /// The parts that differ from kind to kind.
     struct Parts {
@@ -12,13 +12,14 @@ package struct PackageTemplate: Sendable {
         var products: [String]
         /// Products of swift-raft that its test needs besides.
         var testProducts: [String]
-        /// Packages that the module needs besides, as lines of the manifest, and their products.
-        var otherPackages: [String] = []
-        var otherProducts: [String] = []
+        /// Whether the module and its test need swift-nio.
+        var usesNIO = false
         /// The files of the module, its test and its daemon.
         var source: String
         var test: String
         var daemon: String
+        /// The address at which other members reach the node.
+        var address = "unix:member.sock"
         /// The lines of the configuration that choose the module.
         var configuration: String
         /// Commands to try the module, once the daemon runs.
@@ -63,6 +64,7 @@ package struct PackageTemplate: Sendable {
             switch kind {
             case .machine: machine
             case .storage: storage
+            case .transport: transport
             case .sink: sink
             case .gateway: gateway
             }
@@ -107,7 +109,11 @@ package struct PackageTemplate: Sendable {
             return (own + others).map { "\n                \($0)," }.joined()
         }
         let daemonProducts = kind == .machine ? ["RaftDaemon"] : ["RaftDaemon", "RaftKeyValue"]
-        let packages = ([dependency.declaration] + parts.otherPackages).map { "\n        \($0)," }.joined()
+        let nio = parts.usesNIO ? [#".package(url: "https://github.com/apple/swift-nio", from: "2.101.0")"#] : []
+        let nioProducts = (parts.usesNIO ? ["NIOCore", "NIOPosix"] : []).map {
+            ".product(name: \"\($0)\", package: \"swift-nio\")"
+        }
+        let packages = ([dependency.declaration] + nio).map { "\n        \($0)," }.joined()
         return """
             // swift-tools-version: 6.2
             import PackageDescription
@@ -123,7 +129,7 @@ package struct PackageTemplate: Sendable {
                 targets: [
                     .target(
                         name: "\(type)Plugin",
-                        dependencies: [\(products(parts.products, parts.otherProducts))
+                        dependencies: [\(products(parts.products, nioProducts))
                         ]),
                     .executableTarget(
                         name: "\(name)-daemon",
@@ -133,7 +139,7 @@ package struct PackageTemplate: Sendable {
                     .testTarget(
                         name: "\(type)PluginTests",
                         dependencies: [
-                            "\(type)Plugin",\(products(parts.products + parts.testProducts, parts.otherProducts))
+                            "\(type)Plugin",\(products(parts.products + parts.testProducts, nioProducts))
                         ]),
                 ])
 
@@ -186,7 +192,7 @@ package struct PackageTemplate: Sendable {
         cluster: \(name)
         node: { id: 1, data: data }
         clients: { listen: ["unix:client.sock"] }
-        members: ["1=unix:member.sock"]
+        members: ["1=\(parts.address)"]
         bootstrap: true
         \(parts.configuration)
         """
