@@ -31,6 +31,7 @@ let etcdProtocols: [Target.Dependency] = [
 let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sockets: [Target.Dependency] = ["RaftNetwork", nioCore, nioPosix]
+let journald = Target.Dependency.target(name: "RaftTracingJournald", condition: .when(platforms: [.linux]))
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let tracing = Target.Dependency.product(name: "Tracing", package: "swift-distributed-tracing")
@@ -74,7 +75,7 @@ let sources: [Target] = [
         "RaftService",
         core + sockets + [
             "RaftFiles", "RaftStorageLMDB", "RaftTransportUnix", "RaftClient", "RaftPlatform",
-            deque, metrics, lifecycle, signals, logging,
+            deque, metrics, lifecycle, signals, logging, journald,
         ]),
     module(
         "RaftDaemon",

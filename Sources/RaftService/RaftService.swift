@@ -112,15 +112,23 @@ public final class RaftService<Machine: StateMachine>: Service {
     /// - Throws: `RaftError` if the node stopped itself (rule D2), if the first members are not valid, or if the state
     ///   machine halts and ``RaftServiceOptions/stopsWhenHalted`` is set. `TransportError` if the address for operators
     ///   cannot be used.
-    public func run() async throws { try await run(willStop: { _ in }) }
+    public func run() async throws {
+        #if os(Linux)
+        if options.usesSystemd { return try await runUnderSystemd() }
+        #endif
+        try await run(willStop: { _ in })
+    }
 
-    /// - Parameter willStop: Called when the node begins to stop, with the error if there is one.
-    package func run(willStop: ((any Error)?) -> Void) async throws {
+    /// - Parameters:
+    ///   - didListen: Runs beside the node, once operators can connect.
+    ///   - willStop: Called when the node begins to stop, with the error if there is one.
+    package func run(didListen: @escaping @Sendable () async -> Void = {}, willStop: ((any Error)?) -> Void) async throws {
         do {
             if let admin { try await clients.start(listening: [try RaftAddress(admin)]) }
         } catch {
             return try await stop(.failed(error), willStop)
         }
+        async let _ = didListen()
         try await withThrowingTaskGroup(of: End?.self) { group in
             group.addTask { .stopped(await self.raft.waitUntilStopped()) }
             group.addTask {

@@ -11,6 +11,11 @@ public struct RaftServiceOptions: Sendable {
     public var stopsWhenHalted = false
     /// How often metrics are published to swift-metrics, if the program has bootstrapped a backend; nil for never.
     public var metricsInterval: Duration? = .seconds(10)
+    /// Whether the node logs to journald, and tells systemd that it is ready, what it does, and that it still works.
+    ///
+    /// It has no effect unless systemd has started the process. Set it for only one node of a process. See
+    /// <doc:RunningANode#Under-systemd>.
+    public var usesSystemd = false
 
     // MARK: The address for operators
 

@@ -1,5 +1,6 @@
 internal import Logging
 internal import RaftPlatform
+internal import Synchronization
 
 extension RaftTracer {
     /// A new tracer that passes events to swift-log, with the label `raft`. A node has one unless it is given another.
@@ -18,14 +19,23 @@ extension RaftTracer {
     package func adoptLoggerLevel() {
         if let sink = core.sink as? DefaultSink { setLevel(sink.level) }
     }
+
+    /// Makes a ``default`` tracer pass its events to another sink, which must not block. Others do not change.
+    package func replaceLogger(with makeSink: () -> any TraceSink) {
+        guard let sink = core.sink as? DefaultSink else { return }
+        let replacement = makeSink()
+        sink.replacement.withLock { $0 = replacement }
+    }
 }
 
 /// The sink of a default tracer. Only the tracer's level applies, so that an operator can change it.
-private struct DefaultSink: TraceSink {
+private final class DefaultSink: TraceSink {
     /// The level of the logger.
     let level: TraceLevel
     /// The default handler of swift-log blocks while nothing reads its pipe. The node must not wait for it.
     private let writer: BoundedWriter<TraceEvent>
+    /// The sink that gets the events in place of the logger.
+    let replacement = Mutex<(any TraceSink)?>(nil)
 
     init(logger: Logger) {
         @Sendable func write(_ event: TraceEvent) {
@@ -44,9 +54,14 @@ private struct DefaultSink: TraceSink {
             report: { write(.recordsDropped($0, because: "swift-log was too slow", at: WallClock.nanoseconds())) })
     }
 
-    var droppedRecords: Int? { writer.totalDropped }
+    var droppedRecords: Int? { writer.totalDropped + (replacement.withLock { $0 }?.droppedRecords ?? 0) }
 
-    func record(_ event: TraceEvent) { writer.add(event) }
+    func record(_ event: TraceEvent) {
+        if let sink = replacement.withLock({ $0 }) { sink.record(event) } else { writer.add(event) }
+    }
 
-    func flush() { writer.flush(within: 1_000_000_000) }
+    func flush() {
+        writer.flush(within: 1_000_000_000)
+        replacement.withLock { $0 }?.flush()
+    }
 }

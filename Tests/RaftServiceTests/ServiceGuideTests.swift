@@ -31,6 +31,13 @@ private func answerProbe(of service: RaftService<Tally>) -> (status: Int, body: 
     return (status: probe.isPassing ? 200 : 503, body: probe.reason)
 }
 
+private func underSystemd(_ raft: Raft<Tally>, members: [NodeID: String]) -> any Service {
+    var options = RaftServiceOptions()
+    options.usesSystemd = true
+    let service = RaftService(raft, bootstrap: members, options: options)
+    return service
+}
+
 private func recover(_ id: NodeID, identity: String?) throws {
     let recovery = RaftRecovery(Tally(), as: id, storage: .lmdb(at: "data"))
     try recovery.recover(confirming: identity)

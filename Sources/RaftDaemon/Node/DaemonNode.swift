@@ -192,7 +192,7 @@ package final class DaemonNode: Service {
     /// Runs until the node is shut down or stops itself.
     /// - Throws: `RaftError` if the node stopped itself.
     package func run() async throws {
-        async let _ = reportWhenServing()
+        async let _ = reporter.reportWhenServing(raft)
         do {
             try await service.run(willStop: reporter.stop)
         } catch {
@@ -212,23 +212,6 @@ package final class DaemonNode: Service {
                     service: GatewayService(availability: availability, service: service, node: self),
                     successTerminationBehavior: .ignore, failureTerminationBehavior: .gracefullyShutdownGroup)
             }
-    }
-
-    /// Returns when the state machine has applied all entries that this node knew to be committed, or has halted. They
-    /// are on its own disk, so this does not wait for other nodes.
-    /// - Throws: `RaftError` if the node stops before.
-    func waitUntilServing() async throws {
-        let first = await raft.status()
-        try await raft.wait(
-            for: RaftCondition("the state machine to be restored") {
-                $0.appliedIndex >= first.commitIndex || $0.halt != nil
-            })
-    }
-
-    private func reportWhenServing() async {
-        guard (try? await waitUntilServing()) != nil else { return }
-        let raft = raft
-        reporter.serve(.init(beat: { raft.ping() }, status: { raft.status(completion: $0) }))
     }
 
     /// Closes everything without handing over leadership. Further calls have no effect.

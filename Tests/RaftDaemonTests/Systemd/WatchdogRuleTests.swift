@@ -1,6 +1,6 @@
 import Testing
 
-@testable import RaftDaemon
+@testable import RaftService
 
 @Suite("The rule for watchdog messages")
 struct WatchdogRuleTests {

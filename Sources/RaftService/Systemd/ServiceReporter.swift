@@ -1,15 +1,15 @@
-import RaftCore
+package import RaftCore
 import RaftPlatform
-import RaftTracing
+package import RaftTracing
 import Synchronization
 
 /// Reports the node's state to the service manager: startup and its progress, readiness, a status line, watchdog
 /// messages, and shutdown. Does nothing without a service manager.
 ///
 /// All work happens on the node's service thread, with a few messages per minute. No other thread waits for it.
-final class ServiceReporter: Sendable {
+package final class ServiceReporter: Sendable {
     /// Functions that ask the node. Each calls back on any thread, or never if the node hangs.
-    struct Probe: Sendable {
+    private struct Probe: Sendable {
         var beat: @Sendable () -> Void
         var status: @Sendable (@escaping @Sendable (RaftStatus) -> Void) -> Void
     }
@@ -36,7 +36,7 @@ final class ServiceReporter: Sendable {
     /// recovery can take long.
     private static let timeoutExtension = 60 * second
 
-    let pulse = LivenessCounters()
+    package let pulse: LivenessCounters
     private let notifier: ServiceNotifier?
     private let watchdogInterval: UInt64?
     /// The timers of the node's service thread.
@@ -44,7 +44,8 @@ final class ServiceReporter: Sendable {
     private let tracer: RaftTracer
     private let state = Mutex(State())
 
-    init(_ environment: ServiceEnvironment, tracer: RaftTracer) {
+    package init(_ environment: ServiceEnvironment, tracer: RaftTracer, pulse: LivenessCounters = LivenessCounters()) {
+        self.pulse = pulse
         notifier = environment.notifySocket.flatMap { NotifySocket($0) }.map { [alarms] in ServiceNotifier($0, alarms) }
         watchdogInterval = environment.watchdogInterval
         self.tracer = tracer
@@ -52,17 +53,22 @@ final class ServiceReporter: Sendable {
 
     // MARK: States of the node
 
-    func start() {
+    package func start() {
         guard let notifier else { return }
         notifier.post(.status, "STATUS=opening its data")
         set(ServiceAlarm.timeout, in: Self.timeoutPause) { $0.extendTimeout() }
     }
 
     /// Reports that the node could not start. The process ends after this call.
-    func fail(_ error: any Error) { notifier?.post(.status, "STATUS=\("\(error)".onOneLine)") }
+    package func fail(_ error: any Error) { notifier?.post(.status, "STATUS=\("\(error)".onOneLine)") }
 
-    /// Reports that the node is ready.
-    func serve(_ probe: Probe) {
+    /// Waits until the node has restored its state machine, and reports that it is ready.
+    package func reportWhenServing(_ raft: Raft<some StateMachine>) async {
+        guard (try? await raft.waitUntilServing()) != nil else { return }
+        serve(Probe(beat: { raft.ping() }, status: { raft.status(completion: $0) }))
+    }
+
+    private func serve(_ probe: Probe) {
         let isFirst = state.withLock { state in
             guard state.phase == .starting else { return false }
             state.phase = .serving
@@ -77,7 +83,7 @@ final class ServiceReporter: Sendable {
     }
 
     /// Reports that the node reads its settings again.
-    func reload() {
+    package func reload() {
         guard isServing else { return }
         // systemd compares this time with its own clock.
         notifier?.post(.state, "RELOADING=1", "MONOTONIC_USEC=\(SystemClock.monotonicMicroseconds())")
@@ -85,7 +91,7 @@ final class ServiceReporter: Sendable {
 
     /// Reports the end of a reload.
     /// - Parameter note: Text after the status until the next reload; empty if there was no error.
-    func reloaded(_ note: String) {
+    package func reloaded(_ note: String) {
         state.withLock { $0.note = note }
         // Otherwise this would report that the node is ready.
         guard isServing else { return }
@@ -95,7 +101,7 @@ final class ServiceReporter: Sendable {
 
     /// Reports that the node stops.
     /// - Parameter failure: The error because of which the node stops; nil if it was asked to stop.
-    func stop(_ failure: (any Error)? = nil) {
+    package func stop(_ failure: (any Error)? = nil) {
         let isFirst = state.withLock { state in
             defer { if state.phase != .ended { state.phase = .stopping } }
             return state.phase == .starting || state.phase == .serving
@@ -109,7 +115,7 @@ final class ServiceReporter: Sendable {
     }
 
     /// Stops all reports.
-    func end() {
+    package func end() {
         state.withLock { state in
             state.phase = .ended
             state.probe = nil
@@ -191,5 +197,18 @@ final class ServiceReporter: Sendable {
         alarms.set(alarm, at: MonotonicClock.nanoseconds() + pause) { [weak self] in
             if let self { body(self) }
         }
+    }
+}
+
+extension Raft {
+    /// Returns when the state machine has applied all entries that this node knew to be committed, or has halted. They
+    /// are on its own disk, so this does not wait for other nodes.
+    /// - Throws: `RaftError` if the node stops before.
+    package func waitUntilServing() async throws {
+        let first = await status()
+        try await wait(
+            for: RaftCondition("the state machine to be restored") {
+                $0.appliedIndex >= first.commitIndex || $0.halt != nil
+            })
     }
 }
