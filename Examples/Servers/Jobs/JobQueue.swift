@@ -11,6 +11,7 @@ struct Job: Codable, Equatable, FetchableRecord, PersistableRecord {
     var isDone = false
 
     static var waiting: QueryInterfaceRequest<Job> { filter(sql: "deadline IS NULL AND NOT isDone") }
+    static func named(_ name: String) -> QueryInterfaceRequest<Job> { filter(Column("name") == name) }
 }
 
 /// A queue of jobs. A worker claims one, and loses it again unless it completes it in time.
@@ -60,7 +61,7 @@ struct JobQueue: GRDBApplication {
 
     /// Applies a command. A client may repeat `enqueue` and `complete`: they then change nothing.
     func apply(_ command: Command, in db: Database, at entry: EntryPosition) throws -> Output {
-        let now = entry.time.milliseconds
+        let now = Int64(entry.time.attoseconds / 1_000_000_000_000_000)  // milliseconds
         switch command {
         case .enqueue(let name, let payload):
             try Job(name: name, payload: payload).insert(db, onConflict: .ignore)
@@ -69,24 +70,36 @@ struct JobQueue: GRDBApplication {
             let order = entry.version < 2 ? "id" : "priority DESC, id"
             guard var job = try Job.waiting.order(sql: order).fetchOne(db) else { return .nothing }
             job.attempt += 1
-            job.deadline = now + min(max(time, .zero), .seconds(3600)).milliseconds
-            try named(job.name).updateAll(
+            job.deadline = now + Int64(min(max(time, .zero), .seconds(3600)) / .milliseconds(1))
+            try Job.named(job.name).updateAll(
                 db, Column("attempt").set(to: job.attempt), Column("deadline").set(to: job.deadline))
             return .claimed(job)
         case .complete(let name, let attempt):
-            guard let job = try named(name).fetchOne(db) else { throw CommandRefused(JobError.noSuchJob) }
+            guard let job = try Job.named(name).fetchOne(db) else { throw CommandRefused(JobError.noSuchJob) }
             guard job.attempt == attempt, job.isDone || job.deadline ?? 0 > now else {
                 throw CommandRefused(JobError.claimEnded)
             }
-            try named(name).updateAll(db, Column("isDone").set(to: true), Column("deadline").set(to: nil))
+            try Job.named(name).updateAll(db, Column("isDone").set(to: true), Column("deadline").set(to: nil))
             return .nothing
         case .expire:
             try Job.filter(Column("deadline") <= now).updateAll(db, Column("deadline").set(to: nil))
             return .jobsWait
         case .setPriority(let name, let priority):
-            let count = try named(name).updateAll(db, Column("priority").set(to: priority))
+            let count = try Job.named(name).updateAll(db, Column("priority").set(to: priority))
             guard count > 0 else { throw CommandRefused(JobError.noSuchJob) }
             return .nothing
+        }
+    }
+
+    enum Query: Codable {
+        case job(name: String)
+        case waiting(limit: UInt8)
+    }
+
+    func answer(_ query: Query, in db: Database) throws -> [Job] {
+        switch query {
+        case .job(let name): try Job.named(name).fetchAll(db)
+        case .waiting(let limit): try Job.waiting.order(sql: "id").limit(Int(limit)).fetchAll(db)
         }
     }
 
@@ -94,16 +107,10 @@ struct JobQueue: GRDBApplication {
         try Int64.fetchOne(db, sql: "SELECT min(deadline) FROM job WHERE deadline IS NOT NULL")
             .map { CommandTimer(at: .milliseconds($0), .expire) }
     }
-
-    private func named(_ name: String) -> QueryInterfaceRequest<Job> { Job.filter(Column("name") == name) }
 }
 
 enum JobError: Error, Codable {
     case noSuchJob
     /// The time of the claim is over. Another worker may have the job.
     case claimEnded
-}
-
-extension Duration {
-    fileprivate var milliseconds: Int64 { Int64(attoseconds / 1_000_000_000_000_000) }
 }

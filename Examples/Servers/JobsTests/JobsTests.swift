@@ -1,5 +1,6 @@
 import Foundation
 import RaftGRDB
+import RaftService
 import RaftTesting
 import Testing
 
@@ -42,6 +43,24 @@ final class JobsTests {
         #expect(try await controller.claim(waiting: .zero)?.attempt == 2)
         #expect(await complete("mail", 1) == .claimEnded)
         #expect(await complete("mail", 2) == nil)
+    }
+
+    @Test("A remote client enqueues a job, and finds it with a query")
+    func remoteClient() async throws {
+        let member = "unix:\(folder.path)/1.sock"
+        let addresses = ["unix:\(folder.path)/admin.sock"]
+        let raft = try await Raft.start(
+            GRDBMachine(JobQueue(), at: folder.path + "/1.sqlite"), as: 1, storage: .lmdb(at: folder.path + "/1"),
+            transport: .unix(listeningOn: member))
+        async let _ = RaftService(raft, bootstrap: [1: member], admin: addresses[0]).run()
+        try await raft.waitForLeader()
+
+        let client = RaftClient(endpoints: try addresses.map { try RaftAddress($0) })
+        let queue = client.machine(GRDBMachine<JobQueue>.self)
+        _ = try await queue.propose(.enqueue(name: "mail", payload: "to Ada"))
+        let waiting = try await queue.query(.waiting(limit: 10))
+        await client.close()
+        #expect(waiting == [Job(name: "mail", payload: "to Ada")])
     }
 
     @Test("A repeated request changes nothing")
