@@ -267,6 +267,7 @@ lint: ## Every day: check format, imports, words and links
 		$(wildcard Sources Plugins Tools Examples Tests)
 	@scripts/check-structure.py
 	@scripts/check-words.sh
+	@scripts/check-guides.py
 	@scripts/link-docs.py --check
 	@scripts/add-switches.py --check
 	@! grep -nP 'environment\["(?!SWIFT_RAFT_)' Package.swift || \

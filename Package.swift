@@ -156,6 +156,8 @@ let development: [Target] = [
     example("StockDaemon", ["RaftDaemon"], in: "Examples/StockDaemon"),
     exampleModule(
         "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
+    exampleModule(
+        "GuideSnippets", tls + ["RaftDaemon", "RaftKeyValue", "RaftSQLite", nioCore, nioPosix], in: "Examples/Snippets"),
 
     // Tests. They also import what their dependencies import.
     module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),
@@ -188,8 +190,14 @@ let development: [Target] = [
     tests("RaftGRDBTests", ["RaftGRDB", "RaftService", "RaftMemory", "RaftCrashRecorder", "TestHelpers"]),
     tests("RaftBenchTests", ["raft-bench"]),
     .testTarget(
-        name: "FileStorageTests", dependencies: ["FileStorage", "RaftCrashRecorder", "TestHelpers"],
+        name: "FileStorageTests", dependencies: ["FileStorage", "RaftSimulation", "RaftCrashRecorder", "TestHelpers"],
         packageAccess: false),
+    .testTarget(
+        name: "GuideTests",
+        dependencies: [
+            "HTTPService", "FileStorage", "StockDaemon", "RaftKeyValue", "RaftSimulation", "RaftCrashRecorder",
+            "TestHelpers",
+        ], packageAccess: false),
     tests("ExamplesTests", ["HTTPService", "FileStorage", "StockDaemon", "RaftSimulation", "TestHelpers"]),
     tests(
         "IntegrationTests",

@@ -122,7 +122,9 @@ public final class RaftService<Machine: StateMachine>: Service {
     /// - Parameters:
     ///   - didListen: Runs beside the node, once operators can connect.
     ///   - willStop: Called when the node begins to stop, with the error if there is one.
-    package func run(didListen: @escaping @Sendable () async -> Void = {}, willStop: ((any Error)?) -> Void) async throws {
+    package func run(didListen: @escaping @Sendable () async -> Void = {}, willStop: ((any Error)?) -> Void)
+        async throws
+    {
         do {
             if let admin { try await clients.start(listening: [try RaftAddress(admin)]) }
         } catch {

@@ -17,7 +17,7 @@ struct GatewayService: Service {
     /// - Throws: `DaemonError` if the gateway ends before it is asked to.
     func run() async throws {
         do {
-            try await cancelWhenGracefulShutdown { try await node.waitUntilServing() }
+            try await cancelWhenGracefulShutdown { try await node.raft.waitUntilServing() }
         } catch {
             // The node has stopped, or the daemon is stopping already.
             return

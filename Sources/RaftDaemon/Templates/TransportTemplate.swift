@@ -84,6 +84,6 @@ extension PackageTemplate {
                 """,
             address: "tcp:127.0.0.1:7101",
             configuration: "transport: { module: \(name) }\n",
-            commands: "raftctl status")
+            commands: Self.keyValueCommands)
     }
 }

@@ -7,15 +7,6 @@ import Synchronization
 import TestHelpers
 import Testing
 
-/// A list that tasks append to.
-final class Notes<Note: Sendable & Equatable>: Sendable {
-    private let notes = Mutex<[Note]>([])
-
-    var all: [Note] { notes.withLock { $0 } }
-    func add(_ note: Note) { notes.withLock { $0.append(note) } }
-    func become(_ expected: [Note]) async -> Bool { await eventually { all == expected } }
-}
-
 /// A wait that the test ends, and that ignores cancellation.
 private struct Gate: Sendable {
     private let stream = AsyncStream<Void>.makeStream()

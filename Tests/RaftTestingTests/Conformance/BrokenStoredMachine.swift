@@ -1,5 +1,6 @@
 import Glibc
 import RaftCore
+import TestHelpers
 import RaftMembership
 import Synchronization
 

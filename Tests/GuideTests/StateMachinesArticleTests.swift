@@ -213,7 +213,7 @@ struct StateMachinesArticleTests {
         }
     }
 
-    @Test("Its examples pass the conformance suites, and are word for word in the tests")
+    @Test("Its examples pass the conformance suites")
     func examples() async throws {
         try await StateMachineConformance(
             make: { Counter() }, command: { random in Int.random(in: -9...9, using: &random) }, state: { $0.total }
@@ -235,13 +235,6 @@ struct StateMachinesArticleTests {
             },
             state: { $0.amounts }
         ).check().requireConformance()
-
-        let article = try Article("Sources/RaftCore/Documentation.docc/StateMachines.md")
-        let source = try Article("Tests/RaftTestingTests/Conformance/StateMachinesArticleTests.swift")
-        #expect(article.examples.count == 9)
-        for example in article.examples {
-            #expect(source.holds(example), "not compiled as it stands:\n\(example)")
-        }
     }
 }
 

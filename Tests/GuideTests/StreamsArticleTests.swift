@@ -81,14 +81,4 @@ struct StreamsArticleTests {
         let error = await #expect(throws: RaftError.self) { try await busy.next() }
         #expect(error?.message == "too old")
     }
-
-    @Test("Its examples are word for word in the tests")
-    func examples() throws {
-        let article = try Article("Sources/RaftCore/Documentation.docc/Streams.md")
-        let source = try Article("Tests/RaftTestingTests/StreamsArticleTests.swift")
-        #expect(article.examples.count == 2)
-        for example in article.examples {
-            #expect(source.holds(example), "not compiled as it stands:\n\(example)")
-        }
-    }
 }

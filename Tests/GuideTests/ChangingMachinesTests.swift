@@ -32,16 +32,4 @@ struct ChangingMachinesTests {
             state: { $0.items }
         ).upgrading(from: { FormerStock() }).check().requireConformance()
     }
-
-    @Test("The guide shows the code of the example and of this test")
-    func guide() throws {
-        let article = try Article("Sources/RaftCore/Documentation.docc/ChangingMachines.md")
-        let sources = try ["Examples/StockDaemon/Stock.swift", "Tests/ExamplesTests/ChangingMachinesTests.swift"].map {
-            try Article($0)
-        }
-        #expect(article.examples.count == 6)
-        for example in article.examples {
-            #expect(sources.contains { $0.holds(example) }, "not compiled as it stands:\n\(example)")
-        }
-    }
 }

@@ -42,7 +42,7 @@ struct StatusArticleTests {
         }
     }
 
-    @Test("Its examples run, and are word for word in the tests")
+    @Test("Its examples run")
     func examples() async throws {
         let raft = try await Raft.start(
             Log(), as: 4, storage: StorageProvider { _ in MemoryStorage() },
@@ -66,12 +66,5 @@ struct StatusArticleTests {
         await routing.value
         #expect(scheduler.calls.withLock { !$0.isEmpty })
         #expect(router.members.withLock { $0 == [4] })
-
-        let article = try Article("Sources/RaftCore/Documentation.docc/StatusAndLeadership.md")
-        let source = try Article("Tests/RaftTestingTests/StatusArticleTests.swift")
-        #expect(article.examples.count == 3)
-        for example in article.examples {
-            #expect(source.holds(example), "not compiled as it stands:\n\(example)")
-        }
     }
 }

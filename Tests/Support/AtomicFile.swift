@@ -3,13 +3,13 @@ import RaftCoding
 import RaftCore
 
 /// A file that holds one value, and is replaced as a whole. It is the database of the stored state machines here.
-struct AtomicFile: Sendable {
-    let path: String
+public struct AtomicFile: Sendable {
+    public let path: String
 
-    init(_ path: String) { self.path = path }
+    public init(_ path: String) { self.path = path }
 
     /// Returns the value; nil if the file does not exist.
-    func read<Value: Decodable>(_ type: Value.Type) throws -> Value? {
+    public func read<Value: Decodable>(_ type: Value.Type) throws -> Value? {
         guard access(path, F_OK) == 0 else { return nil }
         return try withDescriptor(of: path, O_RDONLY) { descriptor in
             var bytes = [UInt8](repeating: 0, count: Int(lseek(descriptor, 0, SEEK_END)))
@@ -20,13 +20,13 @@ struct AtomicFile: Sendable {
 
     /// Replaces the value. After a power cut the file has the old value or the new one.
     /// - Parameter syncsContent: False for a mistake: the new name may then reach the disk before the content.
-    func replace(with value: some Encodable, syncsContent: Bool = true) throws {
+    public func replace(with value: some Encodable, syncsContent: Bool = true) throws {
         try AtomicFile(path + ".new").overwrite(with: value, syncs: syncsContent)
         try check(Int(rename(path + ".new", path)))
     }
 
     /// Writes the value in place, which is not atomic.
-    func overwrite(with value: some Encodable, syncs: Bool = true) throws {
+    public func overwrite(with value: some Encodable, syncs: Bool = true) throws {
         var rest = try BinaryCoder.encode(value)[...]
         try withDescriptor(of: path, O_WRONLY | O_CREAT | O_TRUNC) { descriptor in
             while !rest.isEmpty {
@@ -37,12 +37,12 @@ struct AtomicFile: Sendable {
     }
 
     /// Makes the last value survive a power cut.
-    func sync() throws {
+    public func sync() throws {
         let directory = String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)])
         try withDescriptor(of: directory, O_RDONLY) { _ = try check(Int(fsync($0))) }
     }
 
-    func remove() { unlink(path) }
+    public func remove() { unlink(path) }
 
     private func withDescriptor<Value>(of path: String, _ flags: CInt, _ body: (CInt) throws -> Value) throws -> Value {
         let descriptor = open(path, flags | O_CLOEXEC, 0o600)

@@ -23,14 +23,6 @@ struct KeyValueGuideTests {
     private func upload(fencedBy token: Revision) async throws { tell("token \(token)") }
     private func connect(to address: String?) { tell(address ?? "no leader") }
 
-    @Test("Each example is compiled as it stands")
-    func compiled() throws {
-        let source = try Article("Tests/RaftKeyValueTests/Store/KeyValueGuideTests.swift")
-        let examples = try Article("Plugins/KeyValue/Documentation.docc/UsingTheStore.md").examples
-        #expect(examples.count == 19)
-        for example in examples { #expect(source.holds(example), "not compiled as it stands:\n\(example)") }
-    }
-
     @Test("Keys, revisions and compaction")
     func keys() async throws {
         try await store.put("app/colour", "red")

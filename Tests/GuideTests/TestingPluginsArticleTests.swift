@@ -32,17 +32,6 @@ struct TestingPluginsArticleTests {
         return report
     }
 
-    @Test("Its examples are word for word in the tests")
-    func examples() throws {
-        let article = try Article("Sources/RaftTesting/Documentation.docc/TestingPlugins.md")
-        let source = try Article("Tests/RaftTestingTests/Conformance/TestingPluginsArticleTests.swift")
-        // The last one is a part of a manifest.
-        #expect(article.examples.count == 3)
-        for example in article.examples.dropLast() {
-            #expect(source.holds(example), "not compiled as it stands:\n\(example)")
-        }
-    }
-
     /// The state machine of the report on the page.
     private struct Careless: StateMachine, Codable {
         private(set) var total = 0

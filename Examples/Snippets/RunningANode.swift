@@ -1,8 +1,10 @@
 import RaftService
-import TestHelpers
-import Testing
 
-// The examples of the guide. They need no import but that of RaftService.
+// The examples of the guide "Running a node in a server". They need no import but that of RaftService.
+
+private struct Tally: StateMachine, Codable {
+    func apply(_ amount: Int) -> Int { amount }
+}
 
 private func serve(_ id: NodeID, of members: [NodeID: String], at address: String, application: any Service)
     async throws
@@ -47,15 +49,4 @@ private func restore(_ id: NodeID, at address: String) throws {
     var recovery = RaftRecovery(Tally(), as: id, storage: .lmdb(at: "data"))
     recovery.addresses = [address]
     try recovery.restore(from: "tally.backup")
-}
-
-@Suite("The guide of RaftService")
-struct ServiceGuideTests {
-    @Test("Running a node in a server shows the code of this file")
-    func examples() throws {
-        let source = try Article("Tests/RaftServiceTests/ServiceGuideTests.swift")
-        let examples = try Article("Sources/RaftService/Documentation.docc/RunningANode.md").examples
-        #expect(examples.count == 5)
-        for example in examples { #expect(source.holds(example), "not compiled as it stands:\n\(example)") }
-    }
 }
