@@ -1,3 +1,4 @@
+#if os(Linux)
 import Glibc
 import RaftNetwork
 
@@ -37,3 +38,4 @@ final class NotifySocket: Sendable {
         return errno == EAGAIN || errno == ENOBUFS ? .full : .failed
     }
 }
+#endif

@@ -1,3 +1,4 @@
+#if os(Linux)
 import Glibc
 
 /// The data that the service manager passes to this process: where to report the node's state (sd_notify(3)), the
@@ -59,3 +60,4 @@ package struct ServiceEnvironment: Hashable, Sendable {
         }
     }
 }
+#endif

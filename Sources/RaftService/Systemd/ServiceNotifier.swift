@@ -1,3 +1,4 @@
+#if os(Linux)
 import RaftPlatform
 import Synchronization
 
@@ -81,3 +82,4 @@ enum ServiceAlarm {
     static let watchdog: UInt64 = 3
     static let status: UInt64 = 4
 }
+#endif

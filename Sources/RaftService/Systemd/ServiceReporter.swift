@@ -1,3 +1,4 @@
+#if os(Linux)
 package import RaftCore
 import RaftPlatform
 package import RaftTracing
@@ -212,3 +213,4 @@ extension Raft {
             })
     }
 }
+#endif

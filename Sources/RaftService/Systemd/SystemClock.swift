@@ -1,3 +1,4 @@
+#if os(Linux)
 import Glibc
 
 enum SystemClock {
@@ -9,3 +10,4 @@ enum SystemClock {
         return UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1000
     }
 }
+#endif

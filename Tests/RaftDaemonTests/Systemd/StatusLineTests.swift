@@ -3,6 +3,7 @@ import RaftMembership
 import RaftTracing
 import Testing
 
+@testable import RaftDaemon
 @testable import RaftService
 
 @Suite("The status line", .timeLimit(.minutes(1)))
