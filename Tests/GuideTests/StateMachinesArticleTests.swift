@@ -193,15 +193,20 @@ struct StateMachinesArticleTests {
 
     @Test("The till and its codec read each other's bytes")
     func codec() throws {
-        #expect(try TillCodec.encoded(-7).withUnsafeBytes(Till.decodeCommand) == -7)
-        #expect(try Till.encoded(output: 9).withUnsafeBytes(TillCodec.decodeOutput) == 9)
+        var command: [UInt8] = []
+        var output: [UInt8] = []
+        try TillCodec.encodeCommand(-7, into: &command)
+        try Till.encodeOutput(9, into: &output)
+        #expect(try command.withUnsafeBytes(Till.decodeCommand) == -7)
+        #expect(try output.withUnsafeBytes(TillCodec.decodeOutput) == 9)
     }
 
     @Test("A state machine in a daemon decodes its commands, encodes its outputs, and refuses invalid bytes")
     func daemon() throws {
         var counter = Counter()
         for number in [5, -7] {
-            let command = try Counter.encoded(number)
+            var command: [UInt8] = []
+            Counter.encodeCommand(number, into: &command)
             #expect(command.count == 8)
             #expect(try counter.apply(try command.withUnsafeBytes { try Counter.decodeCommand($0) }) == counter.total)
         }

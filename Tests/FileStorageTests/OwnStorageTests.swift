@@ -22,7 +22,7 @@ struct OwnStorageTests {
             SimulationPlan(seed: seed), workload: RegisterWorkload(keys: 2), requirements: .short,
             storage: { _, files in try LogFile(on: files) })
         let report = try simulation.run()
-        #expect(report.completedOperations >= SimulationRequirements.short.operations)
+        #expect(report.completedOperations >= 100)
     }
 
     @Test("Each run of a seed is the same with a custom storage", .enabled(if: isProving))
