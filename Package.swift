@@ -157,7 +157,8 @@ let development: [Target] = [
     exampleModule(
         "FileStorage", ["RaftMembership", "RaftCore", "RaftFiles", "RaftMemory"], in: "Examples/FileStorage"),
     exampleModule(
-        "GuideSnippets", tls + ["RaftDaemon", "RaftKeyValue", "RaftSQLite", nioCore, nioPosix], in: "Examples/Snippets"),
+        "GuideSnippets", tls + ["RaftDaemon", "RaftKeyValue", "RaftSQLite", nioCore, nioPosix],
+        in: "Examples/Snippets"),
 
     // Tests. They also import what their dependencies import.
     module("TestHelpers", ["RaftCore", nioCore, nioPosix, nioHTTP1], in: "Tests/Support"),

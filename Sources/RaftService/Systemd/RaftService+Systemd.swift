@@ -3,7 +3,7 @@ import FoundationEssentials
 import RaftTracingJournald
 
 extension RaftService {
-    /// Runs with the service manager and the journal of this process, if it has them.
+    /// Runs with systemd and journald, if this process has them.
     func runUnderSystemd() async throws {
         let process = ProcessInfo.processInfo
         if JournaldSink.isAvailable, JournaldSink.standardErrorIsJournal {
