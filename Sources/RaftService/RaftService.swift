@@ -50,7 +50,7 @@ public final class RaftService<Machine: StateMachine>: Service {
         limits.fileMode = options.socketFileMode
         limits.allowInsecureTCP = options.allowInsecureTCP
         let serving = Serving(
-            json: JSONTranslator(Machine.self, named: options.machineName ?? "\(Machine.self)"), limits: limits,
+            json: JSONTranslator(Machine.self, named: raft.release.name), limits: limits,
             certificates: (raft.host.transport as? ChannelTransport)?.certificates, admin: admin)
         self.init(raft, bootstrap: members, serving: serving, options: options)
     }

@@ -14,8 +14,6 @@ public struct RaftServiceOptions: Sendable {
 
     // MARK: The address for operators
 
-    /// The name of the state machine for remote clients, and in backups. By default, the name of its type.
-    public var machineName: String?
     /// The users, beside this process's own and root, whose processes may connect to a Unix domain socket.
     public var allowedUserIDs: [UInt32] = []
     /// The mode of the socket file.

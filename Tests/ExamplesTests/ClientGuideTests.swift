@@ -36,7 +36,7 @@ struct ClientGuideTests {
 
     private func use(_ addresses: [String]) async throws {
         var options = RaftClientOptions()
-        options.machine = "Tickets"
+        options.machine = Tickets.name
         options.timeout = .seconds(30)
         let client = RaftClient(endpoints: try addresses.map { try RaftAddress($0) }, options: options)
         let tickets = client.machine(Tickets.self)

@@ -64,8 +64,9 @@ struct RecoveryTests {
         let amnesia = #expect(throws: StorageError.self) { try recovery.restore(from: file) }
         #expect(amnesia?.message.hasSuffix("accept the risk .amnesia") == true)
         recovery.acceptedRisks = [.amnesia]
-        var other = recovery
-        other.machineName = "Jobs"
+        var other = RaftRecovery(StoredList(), as: 1, storage: .lmdb(at: "\(directory.path)/1"))
+        other.addresses = recovery.addresses
+        other.acceptedRisks = recovery.acceptedRisks
         #expect(#expect(throws: StorageError.self) { try other.restore(from: file) }?.code == .foreign)
         try recovery.restore(from: file)
 

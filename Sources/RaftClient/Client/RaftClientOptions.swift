@@ -8,7 +8,7 @@ public struct RaftClientOptions: Hashable, Sendable {
     /// The client sends nothing to a node with another name. If all endpoints have one, calls fail with
     /// *wrongCluster*.
     public var clusterName: String?
-    /// The name of the state machine that the cluster must run, as in its setting `machine.module`; nil for any. If a
+    /// The name of the state machine that the cluster must run, as in `StateMachineCodec.name`; nil for any. If a
     /// node runs another one, calls to it fail with *wrongMachine*, and nothing is sent.
     public var machine: String?
     /// The files with this client's certificate. With them, connections over TCP use TLS, and both ends prove that they

@@ -6,7 +6,7 @@ package struct ServerHello: Hashable, Sendable {
     /// The largest length field that a frame to this node may have.
     package var maximumFrameLength: Int
     package var clusterName: String
-    /// The name of the state machine, as in the setting `machine.module`.
+    /// The name of the state machine, as in `StateMachineCodec.name`.
     package var machine: String
     package var node: NodeID
     /// The identity of the cluster, or nil until it is formed.

@@ -101,7 +101,7 @@ extension StateMachine {
     /// Returns the query that a client has encoded.
     package static func query(in bytes: [UInt8]) throws(CommandRefused) -> Query {
         do { return try bytes.withUnsafeBytes { try decodeQuery($0) } } catch {
-            throw CommandRefused(undecodableQuery: error)
+            throw CommandRefused(undecodableQuery: error, name: Self.name, version: Self.version)
         }
     }
 

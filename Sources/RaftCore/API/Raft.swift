@@ -21,7 +21,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package let options: RaftOptions
     let maximumCommandBytes: Int
     /// The versions of the state machine that this program knows.
-    let release: MachineRelease
+    package let release: MachineRelease
     /// Whether the state machine passes everything on to another one, and its commands are bytes.
     let isWrapper: Bool
     /// Whether the state machine keeps its state on disk.

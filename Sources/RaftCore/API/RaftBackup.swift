@@ -9,7 +9,7 @@ public struct RaftBackup: Sendable {
     package let snapshot: Snapshot
     package let clusterName: String
     package let node: NodeID
-    /// The name of the state machine in the settings of a daemon; empty if unknown.
+    /// The name of the state machine; empty if unknown.
     package var machine: String
     package let body: Body
     /// Tells the node that the whole body was read.
@@ -79,7 +79,8 @@ extension Raft {
     package var completedBackups: UInt64 { openBackups.completed.withLock { $0 } }
 
     private func makeBackup(of snapshot: Snapshot, body: RaftBackup.Body) -> RaftBackup {
-        var backup = RaftBackup(snapshot: snapshot, clusterName: host.clusterName, node: host.node, body: body)
+        var backup = RaftBackup(
+            snapshot: snapshot, clusterName: host.clusterName, node: host.node, machine: release.name, body: body)
         backup.didComplete = { [openBackups] in openBackups.completed.withLock { $0 += 1 } }
         return backup
     }

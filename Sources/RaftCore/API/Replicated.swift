@@ -52,17 +52,14 @@ extension Replicated<AnyStateMachine> {
 
 extension Raft<AnyStateMachine> {
     /// Returns this node with the state machine `type`, which must be the type that it runs.
-    /// - Parameter name: The name of the state machine in the settings of a daemon, for backups.
-    package func node<Typed: StateMachine>(_ type: Typed.Type, named name: String) -> any RaftNode<Typed> {
-        TypedMachine<Typed, Raft>(bytes: self, name: name)
+    package func node<Typed: StateMachine>(_ type: Typed.Type) -> any RaftNode<Typed> {
+        TypedMachine<Typed, Raft>(bytes: self)
     }
 }
 
 /// Translates between a state machine's types and the bytes of a client or a daemon's node.
 private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnyStateMachine>>: Replicated {
     let bytes: Bytes
-    /// The name of the state machine in the settings of a daemon; empty if unknown.
-    var name = ""
 
     func propose(_ command: Machine.Command) async throws(RaftError) -> Machine.Output {
         try Self.output(in: try await bytes.propose(try Machine.payload(of: command)))
@@ -102,14 +99,14 @@ private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnySta
 
     private static func answer(in bytes: [UInt8]) -> Result<Machine.Answer, RaftError> {
         Result { try bytes.withUnsafeBytes { try Machine.decodeAnswer($0) } }
-            .mapError { RaftError(.refused, "the answer cannot be decoded for \(Machine.self): \($0)") }
+            .mapError { RaftError(.refused, "the answer cannot be decoded for \(Machine.name): \($0)") }
     }
 
     private static func output(in bytes: [UInt8]) throws(RaftError) -> Machine.Output {
         do { return try bytes.withUnsafeBytes { try Machine.decodeOutput($0) } } catch {
             throw RaftError(
                 .refused,
-                "the command was applied, but its output cannot be decoded for \(Machine.self): \(error)")
+                "the command was applied, but its output cannot be decoded for \(Machine.name): \(error)")
         }
     }
 }
@@ -144,9 +141,7 @@ extension TypedMachine: RaftNode where Machine: StateMachine, Bytes: RaftNode {
     }
 
     func backup(_ guarantee: ReadGuarantee) async throws(RaftError) -> RaftBackup {
-        var backup = try await bytes.backup(guarantee)
-        backup.machine = name
-        return backup
+        try await bytes.backup(guarantee)
     }
 }
 

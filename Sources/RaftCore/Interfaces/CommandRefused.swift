@@ -32,7 +32,9 @@ public struct CommandRefused: Error, Hashable, Sendable, CustomStringConvertible
     }
 
     @usableFromInline
-    init(undecodableQuery error: any Error) { description = "the query cannot be decoded: \(error)" }
+    init(undecodableQuery error: any Error, name: String, version: Int) {
+        description = MachineRelease.reason(forUndecodable: "query", error, name: name, version: version)
+    }
 
     /// Returns the bytes that precede a value of `type`: its name, with those of the types around it.
     ///

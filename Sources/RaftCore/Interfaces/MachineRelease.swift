@@ -6,7 +6,8 @@ package struct MachineRelease: Sendable {
     /// Whether entries need the log's time (rule K3).
     package private(set) var usesTime = false
     private(set) var library: String?
-    private var name = ""
+    /// The name of the state machine, for members, clients and backups.
+    package private(set) var name = ""
     /// Decodes a command, and returns the version that it needs (rule C9).
     package let versionOfCommand: @Sendable (UnsafeRawBufferPointer) throws -> Int
     /// Decodes a command, and returns the version and the role that it needs (rule N3).
@@ -30,13 +31,15 @@ package struct MachineRelease: Sendable {
         longestTime = { Machine.longestTime(ofEncoded: $0) }
         usesTime = Machine.usesTime
         library = machine.stored.flatMap { type(of: $0).library }
-        var scalars = Machine.name.unicodeScalars
-        while String(scalars).utf8.count > MembershipCodec.maximumNameBytes { scalars.removeLast() }
-        name = String(scalars)
+        name = Machine.name
     }
 
     /// The versions that this release knows, with the name of the state machine.
-    package var versions: Versions { Versions(machine: version, name: name) }
+    package var versions: Versions {
+        var scalars = name.unicodeScalars
+        while String(scalars).utf8.count > MembershipCodec.maximumNameBytes { scalars.removeLast() }
+        return Versions(machine: version, name: String(scalars))
+    }
 
     /// Returns the version that an encoded command needs.
     /// - Throws: `RaftError` if the command has more than `limit` bytes, or cannot be decoded.
@@ -45,7 +48,7 @@ package struct MachineRelease: Sendable {
         do {
             return try payload.withUnsafeBytes { try versionOfCommand($0) }
         } catch {
-            throw Self.undecodable(error)
+            throw undecodable(error)
         }
     }
 
@@ -54,7 +57,7 @@ package struct MachineRelease: Sendable {
     func version(of payload: [UInt8], atMost limit: Int, role: ClientRole) throws(RaftError) -> Int {
         try Self.checkSize(of: payload, atMost: limit)
         let needs: (version: Int, role: ClientRole)
-        do { needs = try payload.withUnsafeBytes { try needsOfCommand($0) } } catch { throw Self.undecodable(error) }
+        do { needs = try payload.withUnsafeBytes { try needsOfCommand($0) } } catch { throw undecodable(error) }
         guard role >= needs.role else {
             let message =
                 "this command needs the role \(needs.role), but the certificate of this client has the role \(role): "
@@ -64,8 +67,16 @@ package struct MachineRelease: Sendable {
         return needs.version
     }
 
-    private static func undecodable(_ error: any Error) -> RaftError {
-        RaftError(.refused, "the command cannot be decoded: \(error)", outcome: .rejected)
+    @inline(never)
+    private func undecodable(_ error: any Error) -> RaftError {
+        let reason = Self.reason(forUndecodable: "command", error, name: name, version: version)
+        return RaftError(.refused, reason, outcome: .rejected)
+    }
+
+    /// Explains a request that cannot be decoded. Its bytes do not show whether it is newer or only wrong.
+    static func reason(forUndecodable request: String, _ error: any Error, name: String, version: Int) -> String {
+        "the \(request) cannot be decoded, probably because the client is newer than this node, which has version "
+            + "\(version) of the state machine \(name): upgrade all members before their clients (\(error))"
     }
 
     static func checkSize(of payload: [UInt8], atMost limit: Int) throws(RaftError) {

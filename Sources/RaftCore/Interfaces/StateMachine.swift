@@ -216,7 +216,9 @@ extension StateMachine {
         -> Bool
     {
         let decoded: Query
-        do { decoded = try Self.decodeQuery(query) } catch { throw CommandRefused(undecodableQuery: error) }
+        do { decoded = try Self.decodeQuery(query) } catch {
+            throw CommandRefused(undecodableQuery: error, name: Self.name, version: Self.version)
+        }
         if unlessSlow, isSlow(decoded) { return false }
         try Self.encodeAnswer(self.answer(decoded), into: &answer)
         return true

@@ -27,8 +27,9 @@ public protocol StateMachineCodec: Sendable {
 
     /// The name that tells this state machine from others. Default: the name of its type, without the module.
     ///
-    /// A cluster records it when it is formed, and refuses nodes with another one (rule C10). Keep it in all releases,
-    /// also if you rename the type. Only its first 48 bytes count.
+    /// A cluster records it when it is formed, and refuses nodes with another one (rule C10). For that, only its first
+    /// 48 bytes count. Backups have it too, and clients can check it. Keep it in all releases, also if you rename the
+    /// type.
     static var name: String { get }
 
     /// The highest version of this state machine that the program knows. Default: 1.

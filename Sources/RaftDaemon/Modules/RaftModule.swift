@@ -128,7 +128,7 @@ public struct RaftModule: Sendable {
     ) -> RaftModule {
         let module = GatewayModule(
             machine: machine, check: { try check($0.scoped(to: .gateway, name)) },
-            make: .gateway { try make($0, $1.node(machine, named: $0.configuration.machineModule)) })
+            make: .gateway { try make($0, $1.node(machine)) })
         return RaftModule(name, settings: ConfiguredGateway.keys + settings, body: .gateway(module))
     }
 
@@ -145,7 +145,7 @@ public struct RaftModule: Sendable {
     ) -> RaftModule {
         let module = GatewayModule(
             machine: machine, check: { _ in },
-            make: .service { try make($0, $1.node(machine, named: $0.configuration.machineModule)) })
+            make: .service { try make($0, $1.node(machine)) })
         return RaftModule(name, settings: settings, body: .gateway(module))
     }
 
@@ -179,7 +179,7 @@ package struct MachineModule: Sendable {
         self.name = name
         type = Machine.self
         self.make = { AnyStateMachine(try make($0)) }
-        json = JSONTranslator(Machine.self, named: name)
+        json = JSONTranslator(Machine.self, named: Machine.name)
     }
 }
 

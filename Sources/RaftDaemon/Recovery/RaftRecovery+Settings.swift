@@ -6,7 +6,6 @@ extension RaftRecovery {
             try registry.machine(configuration.machineModule).make(context), as: configuration.id,
             cluster: configuration.cluster,
             storage: DaemonNode.marked(try registry.storage(configuration.storageModule).make(context), configuration))
-        machineName = configuration.machineModule
         advice = { "repeat this with --accept \($0)" }
     }
 }

@@ -6,7 +6,7 @@ package import RaftTracing
 /// The operations that the client listener offers. No function blocks. Each completion is called once, on any thread. A
 /// `trace` is the trace context of the request, if it is traced.
 package protocol ClientService: Sendable {
-    /// The name of the state machine, as in the setting `machine.module`.
+    /// The name of the state machine, as in `StateMachineCodec.name`.
     var machineName: String { get }
     /// The id of this node.
     var node: NodeID { get }

@@ -14,8 +14,6 @@ public struct RaftRecovery: Sendable {
     public var addresses: [String] = []
     /// The risks that do not prevent the new cluster. Accept one only if there is no better copy of the data.
     public var acceptedRisks: Set<RecoveryRisk> = []
-    /// The name of the state machine, as in ``RaftServiceOptions/machineName``. A backup with another name is refused.
-    public var machineName: String
     /// Returns the words with which an error tells the operator to accept a risk.
     package var advice: @Sendable (RecoveryRisk) -> String = { "accept the risk .\($0)" }
 
@@ -32,7 +30,6 @@ public struct RaftRecovery: Sendable {
         self.id = id
         self.storage = storage
         clusterName = name
-        machineName = "\(Machine.self)"
     }
 
     /// Makes a new cluster from all data of this node, including entries that may not have been committed.
@@ -105,7 +102,7 @@ public struct RaftRecovery: Sendable {
     /// Opens and verifies a backup or a snapshot file.
     package func source(at path: String) throws -> RestoreSource {
         try RestoreSource(snapshotFile: path, for: MachineRelease(of: machine))
-            ?? RestoreSource(backup: path, of: machineName)
+            ?? RestoreSource(backup: path, of: MachineRelease(of: machine).name)
     }
 
     /// Returns the first snapshot of the new cluster, after making it from `source`.

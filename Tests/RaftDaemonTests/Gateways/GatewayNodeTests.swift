@@ -117,7 +117,7 @@ struct GatewayNodeTests {
         file += [UInt8](repeating: 0, count: (512 - file.count % 512) % 512) + [UInt8](repeating: 7, count: 32)
         let path = directory.path + "/backup"
         try Data(file).write(to: URL(filePath: path))
-        #expect(try BackupFileReader(path).header.machine == "notes")
+        #expect(try BackupFileReader(path).header.machine == Notes.name)
 
         _ = try BackupRestoration.carryOut(configuration: configuration(2), registry: registry, backup: path)
         let (two, restored) = try await start(2)
