@@ -78,6 +78,8 @@ public final class RaftService<Machine: StateMachine>: Service {
         self.members = members
         self.options = options
         admin = serving.admin
+        // The services of a group start at the same time, so another one may call the node before `run` does.
+        if members[raft.host.node] != nil { raft.expectFormation() }
         handoverTimeout = Mutex(options.handoverTimeout)
         metrics = NodeMetrics(raft: raft, tracer: raft.tracer, certificates: serving.certificates)
         // The server shares the driver's event loop, so that a request does not change threads.

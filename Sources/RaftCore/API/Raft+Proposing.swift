@@ -55,7 +55,8 @@ extension Raft: Replicated {
             }
             #endif
         } catch {
-            throw error as? RaftError ?? RaftError(.failed, "\(error)")
+            try await waitForFormation(after: error as? RaftError ?? RaftError(.failed, "\(error)"))
+            return try await propose(payload, version: version, requiredTerm: requiredTerm, trace: trace)
         }
     }
 
@@ -109,6 +110,13 @@ extension Raft: Replicated {
                             output: outputs + proposals.count))
                 }
                 host.mailbox.post(proposals: proposals)
+            }
+            // If the first command is rejected, all are.
+            if let rejection = proposals.first?.error, rejection.code == .notFormed {
+                do throws(RaftError) { try await waitForFormation(after: rejection) } catch {
+                    return proposals.map { _ in .failure(error) }
+                }
+                return try await propose(batch: commands, requiredTerm: requiredTerm)
             }
             var outcomes: [Result<Machine.Output, RaftError>] = []
             outcomes.reserveCapacity(proposals.count)

@@ -50,9 +50,15 @@ extension Raft {
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine) -> Value
     ) async throws(RaftError) -> Value {
         try await traced(.read) { trace throws(RaftError) in
-            try await withCheckedContinuation { continuation in
-                read(guarantee, trace: trace) { continuation.resume(returning: $0.map(body)) }
-            }.get()
+            while true {
+                let result: Result<Value, RaftError> = await withCheckedContinuation { continuation in
+                    read(guarantee, trace: trace) { continuation.resume(returning: $0.map(body)) }
+                }
+                switch result {
+                case .success(let value): return value
+                case .failure(let error): try await waitForFormation(after: error)
+                }
+            }
         }
     }
 

@@ -11,16 +11,18 @@ extension Raft {
     public func stream(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable
     ) -> RaftStream<Machine.Answer> {
-        RaftStream { [self] in RaftStream.Source(openStream(query, guarantee)) }
+        RaftStream { [self] in RaftStream.Source(openStream(query, guarantee, waitsForFormation: true)) }
     }
 
     /// Callback variant of ``stream(_:_:)``.
     /// - Parameter hasRoom: Returns whether the reader can take an answer now: see `OpenStream`.
     package func openStream(
         _ query: Machine.Query, _ guarantee: ReadGuarantee = .linearizable,
-        hasRoom: @escaping @Sendable () -> Bool = { true }
+        waitsForFormation: Bool = false, hasRoom: @escaping @Sendable () -> Bool = { true }
     ) -> NodeStream<Machine> {
-        begin(NodeStream<Machine>(query, in: driver.applyQueue.streams, hasRoom: hasRoom), guarantee)
+        begin(
+            NodeStream<Machine>(query, in: driver.applyQueue.streams, hasRoom: hasRoom), guarantee,
+            waitsForFormation: waitsForFormation)
     }
 
     public func observe<Value: Sendable>(
@@ -33,12 +35,21 @@ extension Raft {
 
     /// Begins a stream as soon as the state is recent enough.
     private func begin<Cursor, Answer>(
-        _ stream: OpenStream<Machine, Cursor, Answer>, _ guarantee: ReadGuarantee
+        _ stream: OpenStream<Machine, Cursor, Answer>, _ guarantee: ReadGuarantee, waitsForFormation: Bool = true
     ) -> OpenStream<Machine, Cursor, Answer> {
         read(
             guarantee,
-            completion: { result in
-                if case .failure(let error) = result { stream.end(error) } else { stream.begin() }
+            completion: { [self] result in
+                guard case .failure(let rejection) = result else { return stream.begin() }
+                guard waitsForFormation, rejection.code == .notFormed else { return stream.end(rejection) }
+                Task {
+                    do throws(RaftError) {
+                        try await waitForFormation(after: rejection)
+                        _ = begin(stream, guarantee)
+                    } catch {
+                        stream.end(error)
+                    }
+                }
             })
         return stream
     }

@@ -27,6 +27,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Whether the state machine keeps its state on disk.
     package let isStored: Bool
     let openBackups = BackupSlot.Count()
+    let formation = FormationWait()
     /// Returns the problems of a state on disk. Any thread may call it.
     package let machineProblems: @Sendable () -> [RaftProblem]
     private let termination: Termination
@@ -150,6 +151,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
     ///
     /// Call it on each of them with the same members, at each start if you like: on a node that belongs to a cluster,
     /// or did, it changes nothing and returns at once. Cancelling the task ends the call, not the forming.
+    /// Commands and reads of other tasks wait for the cluster, for at most 30 of the longest election timeouts.
     ///
     /// - Parameter members: the members, this node among them, and where peers reach each of them. The node also looks
     ///   there for members that it cannot reach at their recorded addresses.
@@ -157,7 +159,13 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// - Throws: `RaftError` of code `formation`, with one line that names the node that prevents it.
     @discardableResult
     public func bootstrap(_ members: [NodeID: String]) async throws(RaftError) -> ClusterID {
-        try await submitUnlessCancelled { .bootstrap(members.mapValues { [$0] }, $0) }
+        expectFormation()
+        do {
+            return try await submitUnlessCancelled { .bootstrap(members.mapValues { [$0] }, $0) }
+        } catch {
+            if !Task.isCancelled { formation.setDeadline(nil) }
+            throw error
+        }
     }
 
     /// Submits a call to the driver, and tells it when the task is cancelled. The engine decides what that ends.

@@ -12,7 +12,10 @@ struct CallErrors {
             if let hint { return RaftError(.notLeader, "node \(hint.id) leads: ask it", leader: hint) }
             if let why = reasonForNoLeader(engine, at: now) { return RaftError(.notLeader, "no leader: \(why)") }
             return RaftError(.notLeader, "no leader is known at the moment: try again")
-        case .notFormed: return RaftError(.notFormed, "this node belongs to no cluster yet: bootstrap one first")
+        case .notFormed:
+            return RaftError(
+                .notFormed,
+                "this node belongs to no cluster yet: start and bootstrap all first members, or add it to a cluster")
         case .overloaded: return .tooManyCalls
         case .diskFull(let nodes):
             let names = nodes.map(\.description).joined(separator: ", ")

@@ -1,0 +1,53 @@
+import RaftMembership
+import Synchronization
+
+/// The limits for calls that wait while a cluster is being formed. Any thread may use it.
+///
+/// As with a leader, a node expects its cluster only for some time. Later calls fail at once, so that they do not pile
+/// up while a member stays away.
+final class FormationWait: Sendable {
+    static let maximumCalls = 1024
+
+    /// The deadline is nil unless the node takes part in forming a cluster.
+    private let state = Mutex<(deadline: Instant?, calls: Int)>((nil, 0))
+
+    var isForming: Bool { state.withLock { $0.deadline != nil } }
+    var calls: Int { state.withLock { $0.calls } }
+
+    func setDeadline(_ deadline: Instant?) { state.withLock { $0.deadline = deadline } }
+
+    /// Counts a call, and returns how long it may wait; nil if it may not, and is not counted.
+    func admitCall(at now: Instant) -> Duration? {
+        state.withLock { state in
+            guard let deadline = state.deadline, now < deadline, state.calls < Self.maximumCalls else { return nil }
+            state.calls += 1
+            return .nanoseconds(deadline - now)
+        }
+    }
+
+    func removeCall() { state.withLock { $0.calls -= 1 } }
+}
+
+// A call waits only after the driver has rejected it, so the calls of a running cluster pay nothing for this.
+extension Raft {
+    /// Lets calls wait for the cluster from now on, as long as a command may wait for a leader.
+    package func expectFormation() {
+        formation.setDeadline(host.environment.now() + (options.electionTimeout.upperBound * 30).nanoseconds)
+    }
+
+    /// Returns when a call that has failed with `rejection` can be repeated, because the cluster is formed now.
+    /// - Throws: The error with which the call ends.
+    @inline(never)
+    func waitForFormation(after rejection: RaftError) async throws(RaftError) {
+        guard rejection.code == .notFormed, formation.isForming else { throw rejection }
+        let unformed = RaftError(
+            .notFormed,
+            "the cluster is still being formed, which needs all its first members: start them, or see their logs")
+        guard let timeout = formation.admitCall(at: host.environment.now()) else { throw unformed }
+        defer { formation.removeCall() }
+        let formed = RaftCondition("the cluster to be formed") {
+            $0.cluster != nil && !$0.membership.isEmpty && $0.leader != nil
+        }
+        do { try await wait(for: formed, atMost: timeout) } catch { throw error.code == .timedOut ? unformed : error }
+    }
+}
