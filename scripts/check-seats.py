@@ -3,7 +3,7 @@
 
 - No reservation ends early, whether it was made through the leader or through a follower (rule K3).
 - No reservation ends late, apart from the time without a leader (rule K4).
-- The reader of each process gets every change or a gap, and ends with the right seating plan.
+- The reader of each process gets every change or a new plan, and ends with the right seating plan.
 - In each term one process reports, and SIGTERM ends each process without an error.
 
 Both times are measured from outside, from the moment when the reservation was sent. So the lateness includes the time
@@ -148,7 +148,7 @@ class Reader:
         self.cluster, self.node = cluster, node
         self.plan = None
         self.changes = []  # each change with the time of its arrival
-        self.gaps = self.connections = 0
+        self.plans = 0
 
     def run(self):
         while True:
@@ -169,8 +169,7 @@ class Reader:
             if self.plan and data["lastChange"] < self.plan["lastChange"]:
                 failures.append(f"reader {self.node}: a plan is older than the changes before it")
             self.plan = data
-            self.gaps += event == "gap"
-            self.connections += event == "plan"
+            self.plans += 1
             return
         self.changes.append((data, now()))
         if data["number"] != self.plan["lastChange"] + 1:
@@ -207,8 +206,7 @@ def check_changes(cluster, guests, readers, options):
         if late[-1] > options.late:
             failures.append(f"a reservation through {name} ended more than {options.late} ms late")
     for reader in readers:
-        print(f"reader {reader.node}: {len(reader.changes)} of {len(changes)} changes, {reader.gaps} gaps,"
-              f" {reader.connections} connections")
+        print(f"reader {reader.node}: {len(reader.changes)} of {len(changes)} changes, {reader.plans} plans")
 
 
 def run(cluster, options):

@@ -35,15 +35,7 @@ private struct WhileLeading: Service {
     let logger: Logger
     let work: @Sendable (Term) async throws -> Void
 
-    func run() async {
-        await withTaskGroup { group in
-            group.addTask { await followLeadership() }
-            // Also if the node has ended. Otherwise a `ServiceGroup` might report the end of this service, and not the
-            // error of the node.
-            try? await gracefulShutdown()
-            group.cancelAll()
-        }
-    }
+    func run() async { await BackgroundService { await followLeadership() }.run() }
 
     private func followLeadership() async {
         var last: Term?
@@ -63,17 +55,8 @@ private struct WhileLeading: Service {
     /// Errors do not end the service. Calls fail at each change of leader, and an error that stopped this server would
     /// stop the next leader too, until the quorum is lost.
     private func workUntilDone(in term: Term) async {
-        while !Task.isCancelled {
-            do {
-                return try await work(term)
-            } catch {
-                if Task.isCancelled { return }
-                logger.warning(
-                    "the work of the leader failed, and starts again in \(pause): \(error)",
-                    metadata: ["raft.term": "\(term)"])
-                // A much longer time would overflow the clock.
-                try? await Task.sleep(for: min(pause, .seconds(1_000_000_000)))
-            }
+        await retry("the work of the leader", after: pause, logger: logger, metadata: ["raft.term": "\(term)"]) {
+            try await work(term)
         }
     }
 }

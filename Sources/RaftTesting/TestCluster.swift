@@ -162,6 +162,14 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         try await use { try $0.withReader(body) }.get()
     }
 
+    public func readWithOutputs<Value: Sendable>(
+        _ body: @escaping @Sendable (Machine.Reader) throws -> Value
+    ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
+        let (machine, store, outputs) = state.withLock { ($0.machine, $0.store, $0.outputs.subscribe()) }
+        guard let store else { return (try await use { _ in try machine.withReader(body) }.get(), outputs) }
+        return try await outputs.after { try await use { try store.read($0, body) }.get() }
+    }
+
     /// Runs `body` on this task, or on a reader's thread if the state is on disk (rule C13).
     private func use<Value: Sendable>(
         _ body: @escaping @Sendable (Machine) throws -> Value

@@ -35,7 +35,7 @@ struct TestClusterState<Machine: StateMachine> {
     /// Nil until the first stream opens.
     var streams: StreamHub?
     /// The state on disk; nil for a state machine in memory.
-    private var store: StateStore?
+    private(set) var store: StateStore?
     /// The reason why nothing is applied any more.
     private var finalFailure: RaftError? { didSet { if let failure { streams?.endAll(failure) } } }
 

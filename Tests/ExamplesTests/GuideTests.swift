@@ -54,10 +54,10 @@ struct GuideTests {
         try check("RaftCore/Documentation.docc/Embedding", has: 11, from: try seats() + others)
     }
 
-    @Test("Seats has at most 15 lines about the cluster, and imports one module of this package")
+    @Test("Seats has at most 12 lines about the cluster, and imports one module of this package")
     func linesOfSeats() throws {
         let lines = try seats().flatMap { $0.text.split(separator: "\n") }
-        #expect((1...15).contains(lines.count { $0.hasSuffix("  // cluster") }))
+        #expect((1...12).contains(lines.count { $0.hasSuffix("  // cluster") }))
         #expect(Set(lines.filter { $0.hasPrefix("import Raft") }) == ["import RaftService"])
     }
 

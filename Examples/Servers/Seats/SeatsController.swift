@@ -37,19 +37,10 @@ struct SeatsController {
 
     /// Sends server-sent events: the seating plan, and then each change. After a gap, it sends the plan again.
     func sendChanges(to writer: inout any ResponseBodyWriter) async throws {
-        let outputs = hall.outputs  // before the read, so that no change falls between the two
-        var plan = try await hall.read { SeatingPlan($0) }
-        try await writer.write(event("plan", plan))
-        for await output in outputs.cancelOnGracefulShutdown() {
-            switch output {
-            case .output(let changes, _):
-                for change in changes where change.number > plan.lastChange {
-                    try await writer.write(event("change", change))
-                }
-            case .gap:
-                plan = try await hall.read(.stale) { SeatingPlan($0) }
-                try await writer.write(event("gap", plan))
-            }
+        try await hall.follow(SeatingPlan.init) { plan in  // cluster
+            try await writer.write(event("plan", plan))
+        } onOutput: { changes in  // cluster
+            for change in changes { try await writer.write(event("change", change)) }
         }
     }
 

@@ -74,7 +74,7 @@ struct SeatsTests {
         }
     }
 
-    @Test("A reader that is too slow gets a gap with a new plan, and then the next change")
+    @Test("A reader that is too slow gets a new plan, and then the next change")
     func gap() async throws {
         // While the first plan is written, the node has more outputs than it keeps for a reader.
         @Sendable func delay() async throws {
@@ -85,7 +85,7 @@ struct SeatsTests {
         }
         try await withReader(delay: delay) { events in
             try await expect("plan", SeatingPlan(lastChange: 0, reserved: [:], paid: [:]), in: &events)
-            try await expect("gap", SeatingPlan(lastChange: 2, reserved: [:], paid: [7: "ada"]), in: &events)
+            try await expect("plan", SeatingPlan(lastChange: 2, reserved: [:], paid: [7: "ada"]), in: &events)
             _ = try await put("/seats/8/reservation/bob")
             try await expect("change", Change(number: 3, kind: .reserved, seat: 8, guest: "bob"), in: &events)
         }

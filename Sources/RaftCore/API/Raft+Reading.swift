@@ -37,6 +37,25 @@ extension Raft {
         try await use(guarantee) { try $0.withReader(body) }.get()
     }
 
+    public func readWithOutputs<Value: Sendable>(
+        _ body: @escaping @Sendable (Machine.Reader) throws -> Value
+    ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
+        try await readWithOutputs(of: { $0 }, body)
+    }
+
+    /// - Parameter unwrap: Returns the state machine whose reader `body` gets.
+    func readWithOutputs<Inner: StateMachine, Value: Sendable>(
+        of unwrap: @escaping @Sendable (Machine) throws -> Inner,
+        _ body: @escaping @Sendable (Inner.Reader) throws -> Value
+    ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
+        guard let store else {
+            // The closure runs between two batches.
+            let (machine, outputs) = try await withMachine(.linearizable) { ($0, self.outputs) }
+            return (try unwrap(machine).withReader(body), outputs)
+        }
+        return try await outputs.after { try await use(.linearizable) { try store.read(unwrap($0), body) }.get() }
+    }
+
     /// Runs `body` on this task, or on a reader's thread if the state is on disk (rule C13).
     private func use<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine) throws -> Value

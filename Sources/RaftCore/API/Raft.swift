@@ -27,6 +27,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
     /// Whether the state machine keeps its state on disk.
     package let isStored: Bool
     let openBackups = BackupSlot.Count()
+    /// The state on disk; nil for a state machine in memory.
+    let store: StateStore?
     let formation = FormationWait()
     /// Returns the problems of a state on disk. Any thread may call it.
     package let machineProblems: @Sendable () -> [RaftProblem]
@@ -61,6 +63,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
             termination.end($0)
         }
         tracer = startup.tracer
+        store = opened.store
         options = startup.options.options
         maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release

@@ -38,6 +38,14 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
     /// The outputs of the commands that this node applies from now on. Each use of this property begins a new sequence.
     var outputs: RaftOutputs<Machine.Output> { get }
 
+    /// Returns the result of a linearizable read, and the outputs of exactly the commands that the read has not seen.
+    ///
+    /// After a gap, call it again. `follow` of the module `RaftService` does that for you.
+    /// - Throws: `RaftError` as a query does, or what `body` throws.
+    func readWithOutputs<Value: Sendable>(
+        _ body: @escaping @Sendable (Machine.Reader) throws -> Value
+    ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>)
+
     /// The leader, now and after every change. A slow reader gets the latest state. The stream ends with the node.
     var leadership: AsyncStream<RaftLeadership> { get }
 

@@ -14,8 +14,7 @@ extension OutputEvent: Equatable where Output: Equatable {}
 /// The outputs of the commands that one node applies, in the order of the log. Refused commands have none.
 ///
 /// The sequence begins when you get it from ``RaftNode/outputs``, and ends when the node is shut down or the task is
-/// cancelled. To follow a state, get the sequence, read the state, and then iterate. The first outputs may be those of
-/// commands that the read has already seen.
+/// cancelled. To follow a state, get both from ``RaftNode/readWithOutputs(_:)``.
 ///
 /// A reader that is more than 16,384 outputs behind gets a ``OutputEvent/gap``, so it never delays the node. In a
 /// daemon, where outputs are bytes, so does one that is 16 MiB behind. Iterate over a sequence only once.
@@ -36,6 +35,27 @@ public struct RaftOutputs<Output: Sendable>: AsyncSequence, Sendable {
             if batch.isEmpty { batch = ArraySlice(await nextBatch() ?? []) }
             defer { if batch.isEmpty { batch = [] } }
             return batch.popFirst()
+        }
+    }
+
+    /// Reads a state on disk, and returns the result with those of these outputs that come after it.
+    /// - Parameter read: Returns a value and the last entry that it has seen; nil if it must be repeated.
+    package func after<Value>(
+        _ read: () async throws -> (value: Value, index: LogIndex)?
+    ) async throws -> (value: Value, outputs: RaftOutputs) {
+        for _ in 0..<100 {
+            if let (value, index) = try await read() { return (value, dropping(through: index)) }
+        }
+        throw RaftError(.overloaded, "the read found no pause between the commits of the state: try again")
+    }
+
+    private func dropping(through last: LogIndex) -> RaftOutputs {
+        RaftOutputs {
+            while let batch = await nextBatch() {
+                let first = batch.firstIndex { if case .output(_, let index) = $0 { index > last } else { true } }
+                if let first { return first == 0 ? batch : Array(batch[first...]) }
+            }
+            return nil
         }
     }
 

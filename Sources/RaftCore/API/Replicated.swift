@@ -111,7 +111,7 @@ private struct TypedMachine<Machine: StateMachineCodec, Bytes: Replicated<AnySta
     }
 }
 
-extension TypedMachine: RaftNode where Machine: StateMachine, Bytes: RaftNode {
+extension TypedMachine: RaftNode where Machine: StateMachine, Bytes == Raft<AnyStateMachine> {
     func propose(_ command: Machine.Command, ifTermIs term: Term) async throws(RaftError) -> Machine.Output {
         try Self.output(in: try await bytes.propose(try Machine.payload(of: command), ifTermIs: term))
     }
@@ -129,6 +129,13 @@ extension TypedMachine: RaftNode where Machine: StateMachine, Bytes: RaftNode {
     }
 
     var outputs: RaftOutputs<Machine.Output> { bytes.outputs.converted { try Self.output(in: $0) } }
+
+    func readWithOutputs<Value: Sendable>(
+        _ body: @escaping @Sendable (Machine.Reader) throws -> Value
+    ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
+        let (value, outputs) = try await bytes.readWithOutputs(of: { try $0.unwrapped(as: Machine.self) }, body)
+        return (value, outputs.converted { try Self.output(in: $0) })
+    }
 
     var leadership: AsyncStream<RaftLeadership> { bytes.leadership }
 

@@ -32,6 +32,8 @@ package final class StateStore: @unchecked Sendable {
     /// The records of the last commit. A rollback decodes them, so that a batch need not copy all sessions.
     private var records: [Int64: [UInt8]] = [:]
     private let isClosed = Mutex(false)
+    /// The last entry that a new reader sees; zero before the first change, and the largest number during a change.
+    private let visibleIndex = Atomic<UInt64>(0)
     /// Whether the log was not known to contain the state's last entry at the start (rule C15).
     var isUnconfirmed = false
 
@@ -57,7 +59,7 @@ package final class StateStore: @unchecked Sendable {
     /// Commits the transaction with the records that have changed.
     package func commit(_ state: inout FrameworkState) throws {
         let changes = [Self.head(of: state)] + state.sessions.drainChangedRecords()
-        try machine.commit(changes)
+        try changeVisibleState(to: state.last.index) { try machine.commit(changes) }
         remember(changes)
     }
 
@@ -84,7 +86,7 @@ package final class StateStore: @unchecked Sendable {
         try isClosed.withLock { isClosed in
             guard !isClosed else { throw StorageError(.io, "the node is shutting down") }
             let all = [Self.head(of: state)] + state.sessions.allRecords
-            try machine.install(source, records: all)
+            try changeVisibleState(to: state.last.index) { try machine.install(source, records: all) }
             records = [:]
             remember(all)
         }
@@ -105,6 +107,28 @@ package final class StateStore: @unchecked Sendable {
         isClosed.withLock { isClosed in
             if !isClosed { machine.close() }
             isClosed = true
+        }
+    }
+
+    // MARK: The position of a reader
+
+    private func changeVisibleState(to index: LogIndex, _ change: () throws -> Void) rethrows {
+        var visible = visibleIndex.exchange(.max, ordering: .sequentiallyConsistent)
+        defer { visibleIndex.store(visible, ordering: .sequentiallyConsistent) }
+        try change()
+        visible = index.rawValue
+    }
+
+    /// Reads the state, and finds out which entries it has. Any thread may call this, and no commit waits for it.
+    /// - Returns: Nil, without a call of `body`, if a commit was under way while the reader was opened.
+    package func read<Machine: StateMachine, Value>(
+        _ machine: Machine, _ body: (Machine.Reader) throws -> Value
+    ) throws -> (value: Value, index: LogIndex)? {
+        let index = visibleIndex.load(ordering: .sequentiallyConsistent)
+        guard index != .max else { return nil }
+        return try machine.withReader { reader in
+            guard visibleIndex.load(ordering: .sequentiallyConsistent) == index else { return nil }
+            return (try body(reader), LogIndex(index))
         }
     }
 

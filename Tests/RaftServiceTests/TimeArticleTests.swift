@@ -1,5 +1,4 @@
-import RaftCore
-import RaftMembership
+import RaftService
 import RaftTesting
 import TestHelpers
 import Testing
@@ -31,17 +30,16 @@ struct TimeArticleTests {
         }
     }
 
-    private static func follow(
-        _ raft: some RaftNode<Holds>, show: ([String: Duration]) -> Void, announce: ([String]) -> Void
-    ) async throws {
-        let outputs = raft.outputs
-        show(try await raft.read { $0.deadlines })
-        for await event in outputs {
-            switch event {
-            case .output(let ended, _): announce(ended)
-            case .gap: show(try await raft.read { $0.deadlines })
-            }
+    private static func makeBoard(
+        _ raft: some RaftNode<Holds>, show: @escaping @Sendable ([String: Duration]) -> Void,
+        announce: @escaping @Sendable ([String]) -> Void
+    ) -> any Service {
+        let board = raft.following(\.deadlines) { deadlines in
+            show(deadlines)
+        } onOutput: { ended in
+            announce(ended)
         }
+        return board
     }
 
     @Test("A timer of a test cluster runs at its deadline (K4)")
@@ -66,17 +64,11 @@ struct TimeArticleTests {
             return left
         }
         #expect(try await timeLeft(raft) == .seconds(20))
-        let reader = Task {
-            var announced: [String] = []
-            try await Self.follow(raft) { _ in
-                raft.advance(by: .seconds(3600))
-            } announce: {
-                announced += $0
-                withUnsafeCurrentTask { $0?.cancel() }
-            }
-            return announced
-        }
-        #expect(try await reader.value == ["seat 7"])
+        let notes = Notes()
+        let board = Running(
+            Self.makeBoard(raft, show: { _ in raft.advance(by: .seconds(3600)) }, announce: { notes.add($0.joined()) }))
+        await notes.expect(["seat 7"])
+        try await board.stop()
     }
 
     @Test("Its state machine conforms, and its examples are word for word in the tests")
@@ -85,7 +77,7 @@ struct TimeArticleTests {
             make: { Holds() }, command: { .hold("seat \($0.index(below: 9))") }, state: { $0.deadlines })
         try await suite.check().requireConformance()
         let article = try Article("Sources/RaftCore/Documentation.docc/TimeAndOutputs.md")
-        let source = try Article("Tests/RaftTestingTests/TimeArticleTests.swift")
+        let source = try Article("Tests/RaftServiceTests/TimeArticleTests.swift")
         #expect(article.examples.count == 4)
         for example in article.examples {
             #expect(source.holds(example), "not compiled as it stands:\n\(example)")

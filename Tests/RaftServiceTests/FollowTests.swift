@@ -1,0 +1,145 @@
+import RaftMemory
+import RaftService
+import RaftTesting
+import TestHelpers
+import Testing
+
+@Suite("Following the state", .timeLimit(.minutes(1)))
+struct FollowTests {
+    private let cluster = TestCluster(Tally())
+    private let notes = Notes()
+
+    private func start<Machine: StateMachine>(_ machine: Machine) async throws -> Raft<Machine> {
+        try await Raft.start(
+            machine, as: 1, storage: .memory, transport: .memory("1", on: MemoryNetwork()), tracer: .silent)
+    }
+
+    /// A service that calls `follow`, and ends with it.
+    private struct Reader: Service {
+        let node: any RaftNode<Tally>
+        let notes: Notes
+
+        func run() async throws {
+            try await node.follow(\.total, onState: { notes.add("state \($0)") }, onOutput: { notes.add("\($0)") })
+        }
+    }
+
+    @Test("It waits for the cluster, passes on the state and the outputs, and throws at a halt (C11)")
+    func firstStart() async throws {
+        let raft = try await start(Tally())
+        let running = Running(Reader(node: raft, notes: notes))
+        try await raft.bootstrap([1: "memory:1"])
+        await notes.expect(["state 0"])
+        _ = try await raft.propose(batch: [1, -1, 2])
+        await notes.expect(["state 0", "1", "3"])
+        _ = try? await raft.propose(0)
+        let error = await #expect(throws: RaftError.self) { try await running.task.value }
+        #expect(error?.code == .halted)
+        await raft.shutdown()
+    }
+
+    @Test(
+        "It returns at a graceful shutdown, also without a cluster or a leader",
+        arguments: [nil, RaftError.Code.notFormed, .unconfirmed])
+    func shutdown(failure: RaftError.Code?) async throws {
+        cluster.failure = failure.map { RaftError($0, "not now") }
+        let running = Running(Reader(node: cluster, notes: notes))
+        if failure == nil { await notes.expect(["state 0"]) }
+        try await running.stop()
+    }
+
+    @Test("It loads the state again after a gap, and returns when the node ends")
+    func gap() async throws {
+        var seen: [String] = []
+        try await cluster.follow(\.total) { total in
+            seen.append("state \(total)")
+            if total == 0 { _ = try await cluster.propose(batch: Array(repeating: 1, count: 17_000)) }
+            _ = try await cluster.propose(1)
+        } onOutput: { total in
+            seen.append("\(total)")
+            cluster.close()
+        }
+        #expect(seen == ["state 0", "state 17001", "17002"])
+    }
+
+    @Test("The service logs an error, loads the state again, and outlives its node")
+    func service() async throws {
+        let service = cluster.following(\.total, retryingAfter: .zero, logger: notes.logger) { total in
+            notes.add("state \(total)")
+            if total == 0 { _ = try await cluster.propose(5) } else { cluster.close() }
+        } onOutput: { _ in
+            throw Tally.Broken()
+        }
+        let running = Running(service)
+        let warning = "following the state failed, and starts again in \(Duration.zero): Broken()"
+        await notes.expect(["state 0", warning, "state 5"])
+        try await running.stop()
+    }
+
+    // MARK: No output is lost or repeated
+
+    /// Reads while commands are applied, and checks that the first output after each read is that of the next command.
+    private func checkReads<Machine: StateMachine>(
+        of node: any RaftNode<Machine>, count: @escaping @Sendable (Machine.Reader) -> Int
+    ) async throws where Machine.Command == Int, Machine.Output == Int {
+        for _ in 0..<50 {
+            async let written = node.propose(batch: [1, 1])
+            let (seen, outputs) = try await node.readWithOutputs(count)
+            _ = try await (written, node.propose(1))
+            var events = outputs.makeAsyncIterator()
+            guard case .output(let next, _) = await events.next() else { throw Tally.Broken() }
+            #expect(next == seen + 1)
+        }
+    }
+
+    @Test("The outputs begin right after the state of the read, in memory and on disk (C13)")
+    func exactly() async throws {
+        try await checkReads(of: cluster) { $0.total }
+        try await checkReads(of: TestCluster(StoredList())) { $0.count }
+        let inMemory = try await start(Tally())
+        try await inMemory.bootstrap([1: "memory:1"])
+        try await inMemory.wait(for: .role(.leader))
+        try await checkReads(of: inMemory) { $0.total }
+        await inMemory.shutdown()
+        let daemon = try await start(AnyStateMachine(StoredList()))
+        try await daemon.bootstrap([1: "memory:1"])
+        try await daemon.wait(for: .role(.leader))
+        try await checkReads(of: daemon.node(StoredList.self)) { $0.count }
+        await daemon.shutdown()
+    }
+
+    @Test("The outputs that a read on disk has seen are left out, also after a second attempt")
+    func seenOutputs() async throws {
+        let (_, outputs) = try await cluster.outputs.after { () -> (value: Int, index: LogIndex)? in
+            _ = try await cluster.propose(batch: [1, 1])
+            return cluster.machine.total == 2 ? nil : (3, 3)
+        }
+        #expect(await outputs.first { _ in true } == .output(4, at: 4))
+    }
+
+    /// A state machine that lets a test act while a reader is opened.
+    private struct Opening: StateMachine {
+        let meanwhile: @Sendable () throws -> Void
+
+        func apply(_ command: Int) {}
+        func withReader<Value>(_ body: (Int) throws -> Value) throws -> Value {
+            try meanwhile()
+            return try body(0)
+        }
+    }
+
+    @Test("A reader has a position only if no commit succeeds while it is opened (C13)")
+    func position() throws {
+        let disk = ListDisk()
+        let store = try StateStore(opening: StoredList(disk))
+        @Sendable func commit(_ index: LogIndex) throws {
+            var state = store.committed
+            state.last.index = index
+            try store.commit(&state)
+        }
+        #expect(try store.read(Opening { try commit(1) }, { _ in })?.index == nil)
+        #expect(try store.read(Opening {}, { _ in try commit(2) })?.index == 1)
+        disk.fail(.commit, with: Tally.Broken())
+        #expect(try store.read(Opening { try? commit(3) }, { _ in })?.index == 2)
+    }
+}
