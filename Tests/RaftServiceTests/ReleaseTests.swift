@@ -1,3 +1,4 @@
+import FoundationEssentials
 import RaftMemory
 import RaftService
 import TestHelpers
@@ -47,7 +48,9 @@ struct ReleaseTests {
     @Test("A renamed state machine that keeps its name accepts its former backups (C10)")
     func backup() async throws {
         let file = directory.path + "/backup"
-        try await withOldNode { raft, _ in _ = try await raft.backup().write(to: file) }
+        var bytes = Data()
+        try await withOldNode { raft, _ in try await raft.backup().write { bytes += $0 } }
+        try bytes.write(to: URL(filePath: file))
         #expect(try BackupFileReader(file).header.machine == "Shop")
         var recovery = RaftRecovery(New(), as: 1, storage: .lmdb(at: directory.path + "/new"))
         recovery.addresses = [directory.socket("1")]

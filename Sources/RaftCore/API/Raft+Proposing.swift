@@ -55,9 +55,19 @@ extension Raft: Replicated {
             }
             #endif
         } catch {
-            try await waitForFormation(after: error as? RaftError ?? RaftError(.failed, "\(error)"))
-            return try await propose(payload, version: version, requiredTerm: requiredTerm, trace: trace)
+            return try await proposeWhenFormed(
+                payload, version: version, requiredTerm: requiredTerm, trace: trace, after: error)
         }
+    }
+
+    /// Repeats a proposal that came before its cluster was formed, or throws `error`. It is a function of its own, so
+    /// that its caller can be inlined.
+    @inline(never)
+    private func proposeWhenFormed(
+        _ payload: [UInt8], version: Int, requiredTerm: Term?, trace: TraceContext?, after error: any Error
+    ) async throws(RaftError) -> Machine.Output {
+        try await waitForFormation(after: error as? RaftError ?? RaftError(.failed, "\(error)"))
+        return try await propose(payload, version: version, requiredTerm: requiredTerm, trace: trace)
     }
 
     // MARK: Batches
@@ -111,17 +121,14 @@ extension Raft: Replicated {
                 }
                 host.mailbox.post(proposals: proposals)
             }
-            // If the first command is rejected, all are.
-            if let rejection = proposals.first?.error, rejection.code == .notFormed {
-                do throws(RaftError) { try await waitForFormation(after: rejection) } catch {
-                    return proposals.map { _ in .failure(error) }
-                }
-                return try await propose(batch: commands, requiredTerm: requiredTerm)
-            }
             var outcomes: [Result<Machine.Output, RaftError>] = []
             outcomes.reserveCapacity(proposals.count)
             for position in proposals.indices {
                 if let error = proposals[position].error {
+                    // If the first command is rejected, all are.
+                    if position == 0, error.code == .notFormed {
+                        return try await proposeWhenFormed(batch: commands, requiredTerm: requiredTerm, after: error)
+                    }
                     outcomes.append(.failure(error))
                 } else {
                     outcomes.append(.success((outputs + position).move()))
@@ -129,6 +136,14 @@ extension Raft: Replicated {
             }
             return outcomes
         }
+    }
+
+    @inline(never)
+    private func proposeWhenFormed(
+        batch commands: [Machine.Command], requiredTerm: Term?, after rejection: RaftError
+    ) async throws(RaftError) -> [Result<Machine.Output, RaftError>] {
+        do { try await waitForFormation(after: rejection) } catch { return commands.map { _ in .failure(error) } }
+        return try await propose(batch: commands, requiredTerm: requiredTerm)
     }
 
     /// Encodes a command, and returns it with the version of the state machine that it needs (rule C9).
