@@ -11,14 +11,16 @@ extension RaftNode {
     ///
     /// - Parameters:
     ///   - load: Returns the part of the state that you need, as the closure of a read does.
+    ///   - isolation: The caller's actor, whose state `onState` and `onOutput` may use.
     ///   - onState: Gets each result of `load`, which replaces all earlier states and outputs.
     ///   - onOutput: Gets the outputs in the order of the log. If it is slow, it causes a gap, and delays no command.
     /// - Throws: The error of a closure. `RaftError` if the state cannot be read, for example because the state
     ///   machine has halted.
-    public nonisolated(nonsending) func follow<State: Sendable>(
+    public func follow<State: Sendable>(
         _ load: @escaping @Sendable (Machine.Reader) throws -> State,
-        onState: nonisolated(nonsending) (State) async throws -> Void,
-        onOutput: nonisolated(nonsending) (Machine.Output) async throws -> Void
+        isolation: isolated (any Actor)? = #isolation,
+        onState: (State) async throws -> Void,
+        onOutput: (Machine.Output) async throws -> Void
     ) async throws {
         loading: while let (state, outputs) = try await loadWhenAvailable(load) {
             try await onState(state)
@@ -30,7 +32,7 @@ extension RaftNode {
         }
     }
 
-    /// Returns a service that follows the state as long as your server runs: see `follow(_:onState:onOutput:)`.
+    /// Returns a service that follows the state as long as your server runs: see `follow`.
     ///
     /// The service never throws. It logs an error, and loads the state again after `pause`. It ends only at a graceful
     /// shutdown, or when its task is cancelled.
