@@ -49,10 +49,33 @@ extension RaftTracer {
 
     /// Records an event of the level ``TraceLevel/trace``.
     @inlinable
-    public func trace<let count: Int>(
+    @_disfavoredOverload
+    public func trace(
         _ kind: EventKind,
         _ message: @autoclosure () -> String,
-        fields: @autoclosure () -> InlineArray<count, TraceField> = [],
+        fields: @autoclosure () -> [TraceField] = [],
+        file: String = #fileID,
+        line: UInt = #line,
+        function: String = #function
+    ) {
+        #if !(MaxTraceLevelDebug || MaxTraceLevelInfo || MaxTraceLevelNotice || MaxTraceLevelWarning
+            || MaxTraceLevelError || MaxTraceLevelCritical || MaxTraceLevelNone)
+        if isEnabled(.trace) {
+            record(
+                kind, level: .trace, message: isSinkEnabled(.trace) ? message() : nil, fields: fields(),
+                file: file,
+                line: line, function: function)
+        }
+        #endif
+    }
+
+    #if os(Linux)
+    /// Records a step of a write without an allocation for its fields. On macOS, `InlineArray` would need version 26.
+    @inlinable
+    package func trace<let count: Int>(
+        _ kind: EventKind,
+        _ message: @autoclosure () -> String,
+        fields: @autoclosure () -> InlineArray<count, TraceField>,
         file: String = #fileID,
         line: UInt = #line,
         function: String = #function
@@ -67,13 +90,14 @@ extension RaftTracer {
         }
         #endif
     }
+    #endif
 
     /// Records an event of the level ``TraceLevel/debug``.
     @inlinable
-    public func debug<let count: Int>(
+    public func debug(
         _ kind: EventKind,
         _ message: @autoclosure () -> String,
-        fields: @autoclosure () -> InlineArray<count, TraceField> = [],
+        fields: @autoclosure () -> [TraceField] = [],
         file: String = #fileID,
         line: UInt = #line,
         function: String = #function
@@ -82,7 +106,7 @@ extension RaftTracer {
             || MaxTraceLevelCritical || MaxTraceLevelNone)
         if isEnabled(.debug) {
             record(
-                kind, level: .debug, message: isSinkEnabled(.debug) ? message() : nil, fields: fields().span,
+                kind, level: .debug, message: isSinkEnabled(.debug) ? message() : nil, fields: fields(),
                 file: file,
                 line: line, function: function)
         }
@@ -91,10 +115,10 @@ extension RaftTracer {
 
     /// Records an event of the level ``TraceLevel/info``.
     @inlinable
-    public func info<let count: Int>(
+    public func info(
         _ kind: EventKind,
         _ message: @autoclosure () -> String,
-        fields: @autoclosure () -> InlineArray<count, TraceField> = [],
+        fields: @autoclosure () -> [TraceField] = [],
         file: String = #fileID,
         line: UInt = #line,
         function: String = #function
@@ -103,7 +127,7 @@ extension RaftTracer {
             || MaxTraceLevelNone)
         if isEnabled(.info) {
             record(
-                kind, level: .info, message: isSinkEnabled(.info) ? message() : nil, fields: fields().span,
+                kind, level: .info, message: isSinkEnabled(.info) ? message() : nil, fields: fields(),
                 file: file,
                 line: line, function: function)
         }
@@ -112,10 +136,10 @@ extension RaftTracer {
 
     /// Records an event of the level ``TraceLevel/notice``.
     @inlinable
-    public func notice<let count: Int>(
+    public func notice(
         _ kind: EventKind,
         _ message: @autoclosure () -> String,
-        fields: @autoclosure () -> InlineArray<count, TraceField> = [],
+        fields: @autoclosure () -> [TraceField] = [],
         file: String = #fileID,
         line: UInt = #line,
         function: String = #function
@@ -123,7 +147,7 @@ extension RaftTracer {
         #if !(MaxTraceLevelWarning || MaxTraceLevelError || MaxTraceLevelCritical || MaxTraceLevelNone)
         if isEnabled(.notice) {
             record(
-                kind, level: .notice, message: isSinkEnabled(.notice) ? message() : nil, fields: fields().span,
+                kind, level: .notice, message: isSinkEnabled(.notice) ? message() : nil, fields: fields(),
                 file: file,
                 line: line, function: function)
         }
@@ -132,10 +156,10 @@ extension RaftTracer {
 
     /// Records an event of the level ``TraceLevel/warning``.
     @inlinable
-    public func warning<let count: Int>(
+    public func warning(
         _ kind: EventKind,
         _ message: @autoclosure () -> String,
-        fields: @autoclosure () -> InlineArray<count, TraceField> = [],
+        fields: @autoclosure () -> [TraceField] = [],
         file: String = #fileID,
         line: UInt = #line,
         function: String = #function
@@ -143,7 +167,7 @@ extension RaftTracer {
         #if !(MaxTraceLevelError || MaxTraceLevelCritical || MaxTraceLevelNone)
         if isEnabled(.warning) {
             record(
-                kind, level: .warning, message: isSinkEnabled(.warning) ? message() : nil, fields: fields().span,
+                kind, level: .warning, message: isSinkEnabled(.warning) ? message() : nil, fields: fields(),
                 file: file,
                 line: line, function: function)
         }
@@ -152,10 +176,10 @@ extension RaftTracer {
 
     /// Records an event of the level ``TraceLevel/error``.
     @inlinable
-    public func error<let count: Int>(
+    public func error(
         _ kind: EventKind,
         _ message: @autoclosure () -> String,
-        fields: @autoclosure () -> InlineArray<count, TraceField> = [],
+        fields: @autoclosure () -> [TraceField] = [],
         file: String = #fileID,
         line: UInt = #line,
         function: String = #function
@@ -163,7 +187,7 @@ extension RaftTracer {
         #if !(MaxTraceLevelCritical || MaxTraceLevelNone)
         if isEnabled(.error) {
             record(
-                kind, level: .error, message: isSinkEnabled(.error) ? message() : nil, fields: fields().span,
+                kind, level: .error, message: isSinkEnabled(.error) ? message() : nil, fields: fields(),
                 file: file,
                 line: line, function: function)
         }
@@ -172,10 +196,10 @@ extension RaftTracer {
 
     /// Records an event of the level ``TraceLevel/critical``.
     @inlinable
-    public func critical<let count: Int>(
+    public func critical(
         _ kind: EventKind,
         _ message: @autoclosure () -> String,
-        fields: @autoclosure () -> InlineArray<count, TraceField> = [],
+        fields: @autoclosure () -> [TraceField] = [],
         file: String = #fileID,
         line: UInt = #line,
         function: String = #function
@@ -183,7 +207,7 @@ extension RaftTracer {
         #if !(MaxTraceLevelNone)
         if isEnabled(.critical) {
             record(
-                kind, level: .critical, message: isSinkEnabled(.critical) ? message() : nil, fields: fields().span,
+                kind, level: .critical, message: isSinkEnabled(.critical) ? message() : nil, fields: fields(),
                 file: file,
                 line: line, function: function)
         }
@@ -192,7 +216,7 @@ extension RaftTracer {
 
     /// Records an event with the level of its kind.
     ///
-    /// Use this only if the kind or the number of fields is not known at compile time. The call cannot be compiled out.
+    /// Use this only if the kind is not known at compile time. The call cannot be compiled out.
     @inlinable
     public func event(
         _ kind: EventKind,
@@ -205,7 +229,7 @@ extension RaftTracer {
         let level = kind.level
         guard RaftTracer.isCompiledIn(level), isEnabled(level) else { return }
         record(
-            kind, level: level, message: isSinkEnabled(level) ? message() : nil, fields: fields().span, file: file,
+            kind, level: level, message: isSinkEnabled(level) ? message() : nil, fields: fields(), file: file,
             line: line, function: function)
     }
 }

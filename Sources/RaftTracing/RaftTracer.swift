@@ -89,6 +89,17 @@ public struct RaftTracer: Sendable {
         level.rawValue >= scope.level.load(ordering: .relaxed)
     }
 
+    /// Records an event whose fields are in an array. `Array.span` would need macOS 26.
+    @usableFromInline
+    func record(
+        _ kind: EventKind, level: TraceLevel, message: String?, fields: [TraceField], file: String, line: UInt,
+        function: String
+    ) {
+        fields.withUnsafeBufferPointer {
+            record(kind, level: level, message: message, fields: $0.span, file: file, line: line, function: function)
+        }
+    }
+
     /// Records an event of an enabled level.
     ///
     /// - Parameter message: The message, or nil if the sink does not receive the event.

@@ -33,7 +33,7 @@ struct TracerTests {
             created += 1
             return ""
         }
-        func fields() -> InlineArray<1, TraceField> {
+        func fields() -> [TraceField] {
             created += 1
             return [.term(1)]
         }
