@@ -56,7 +56,8 @@ let sources: [Target] = [
     module("RaftMemory", core + ["RaftPlatform"]),
     module("RaftStorageLMDB", core + ["RaftPlatform", "RaftFiles"], c: "CLMDB"),
     .systemLibrary(
-        name: "CLMDB", path: "Sources/RaftStorageLMDB/CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
+        name: "CLMDB", path: "Sources/RaftStorageLMDB/CLMDB", pkgConfig: "lmdb",
+        providers: [.apt(["liblmdb-dev"]), .brew(["lmdb"])]),
 
     // Network.
     module("RaftTransportUnix", core + sockets + ["RaftPlatform", "CRaftChecksum", deque]),
@@ -93,7 +94,7 @@ let sources: [Target] = [
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
 
-    // Threads, clocks, descriptors and random numbers.
+    // The door to the operating system.
     module("RaftPlatform"),
 
     // For tests, ours and those of users.
@@ -110,7 +111,7 @@ let sources: [Target] = [
     plugin(
         "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
         in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
-    pluginPart("RaftSQLite", ["RaftCore", "RaftTracing", sqlite], in: "Plugins/SQLite/SQL"),
+    pluginPart("RaftSQLite", ["RaftCore", "RaftFiles", "RaftTracing", sqlite], in: "Plugins/SQLite/SQL"),
     pluginPart(
         "RaftGRDB", ["RaftCore", "RaftCoding", "RaftTracing", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
 ]
@@ -231,13 +232,15 @@ let only = Context.environment["SWIFT_RAFT_ONLY"]?.split(separator: " ").map(Str
 
 let package = Package(
     name: "swift-raft",
+    platforms: [.macOS(.v15)],
     products: sources.filter { $0.type != .system && !withoutProduct.contains($0.name) }.map {
         $0.type == .executable
             ? .executable(name: $0.name, targets: [$0.name])
             : .library(name: $0.name, targets: [$0.name] + companions[$0.name, default: []])
     },
     traits: [
-        .trait(name: "Journald", description: "Writes trace records to journald; needs libsystemd."),
+        .trait(
+            name: "Journald", description: "Writes trace records to journald; needs libsystemd. No effect on macOS."),
         .trait(
             name: "TestBuild",
             description: "Checks invariants also in release builds, and lists the mutations. For tests only."),
@@ -286,11 +289,12 @@ let package = Package(
     .target(name: name, dependencies: dependencies, path: path, exclude: exclude, swiftSettings: settings)
 }
 
-/// Returns a module with a C target in its folder.
+/// Returns a module with a C target in its folder. With a trait, the C target is only for Linux.
 @MainActor func module(_ name: String, _ dependencies: [Target.Dependency], c: String, if trait: String? = nil)
     -> Target
 {
-    let library = Target.Dependency.target(name: c, condition: trait.flatMap { .when(traits: [$0]) })
+    let library = Target.Dependency.target(
+        name: c, condition: trait.flatMap { .when(platforms: [.linux], traits: [$0]) })
     return .target(name: name, dependencies: dependencies + [library], exclude: [c], swiftSettings: settings)
 }
 

@@ -3,8 +3,8 @@
 /// Foundation's `Data`, which has the format of `[UInt8]` here. By itself it would encode each byte as an integer.
 enum FoundationData {
     /// The type; nil in a program without Foundation. It is found by its mangled name, so that this module need not
-    /// link Foundation, and other types pay for one comparison and not for a cast.
-    private static let type = _typeByName("20FoundationEssentials4DataV")
+    /// link Foundation, and other types pay for one comparison and not for a cast. On macOS it is in another module.
+    private static let type = _typeByName("20FoundationEssentials4DataV") ?? _typeByName("10Foundation4DataV")
 
     /// Returns the bytes of `value`; nil if it is not a `Data`.
     @inline(__always)

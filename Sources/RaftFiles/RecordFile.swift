@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 import RaftPlatform
 import Synchronization

@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// An error that a `Descriptor` can throw.
 package protocol FileError: Error {
     /// Creates the error of the system from trying to `action` the file at `path`.
@@ -66,7 +64,7 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
         var done = 0
         while done < buffer.count, let base = buffer.baseAddress {
             let count = try Self.call("read", path) {
-                guard let offset else { return Glibc.read(number, base + done, buffer.count - done) }
+                guard let offset else { return RaftPlatform.read(number, base + done, buffer.count - done) }
                 return pread(number, base + done, buffer.count - done, off_t(offset) + off_t(done))
             }
             if count == 0 { break }
@@ -98,7 +96,7 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
     package func append(_ bytes: inout ArraySlice<UInt8>) throws(Failure) {
         while !bytes.isEmpty {
             let count = try Self.call("write", path) {
-                bytes.withUnsafeBytes { Glibc.write(number, $0.baseAddress, $0.count) }
+                bytes.withUnsafeBytes { RaftPlatform.write(number, $0.baseAddress, $0.count) }
             }
             guard count > 0 else { throw Failure(system: EIO, "write", path) }
             bytes = bytes.dropFirst(count)
@@ -114,12 +112,14 @@ package struct Descriptor<Failure: FileError>: ~Copyable, Sendable {
 
     /// Makes the content durable, and the metadata that is needed to read it.
     package func synchronizeData() throws(Failure) {
-        guard fdatasync(number) == 0 else { throw Failure(system: errno, "sync", path) }
+        guard Platform.synchronizeData(number) == 0 else { throw Failure(system: errno, "sync", path) }
     }
 
     /// Makes the content and all metadata durable.
     /// - Parameter ifPossible: Whether to accept a file that cannot be synced at all, such as a pipe or a device.
     package func synchronize(ifPossible: Bool = false) throws(Failure) {
-        guard fsync(number) == 0 || ifPossible && errno == EINVAL else { throw Failure(system: errno, "sync", path) }
+        guard Platform.synchronize(number) == 0 || ifPossible && errno == EINVAL else {
+            throw Failure(system: errno, "sync", path)
+        }
     }
 }

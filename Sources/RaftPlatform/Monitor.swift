@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// A value that is protected by a mutex, with a condition variable to wait for changes.
 ///
 /// `Synchronization.Mutex` has no condition variable. This one uses a monotonic clock, so that a wait does not become
@@ -22,7 +20,7 @@ package final class Monitor<State: Sendable>: @unchecked Sendable {
         Self.require(pthread_mutex_init(mutex, nil), "pthread_mutex_init")
         var attributes = pthread_condattr_t()
         Self.require(pthread_condattr_init(&attributes), "pthread_condattr_init")
-        Self.require(pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC), "pthread_condattr_setclock")
+        Self.require(Platform.useMonotonicClock(&attributes), "pthread_condattr_setclock")
         Self.require(pthread_cond_init(condition, &attributes), "pthread_cond_init")
         pthread_condattr_destroy(&attributes)
     }
@@ -50,8 +48,8 @@ package final class Monitor<State: Sendable>: @unchecked Sendable {
             case .done(let result): return result
             case .wait: pthread_cond_wait(condition, mutex)
             case .waitAtMost(let nanoseconds):
-                var until = Self.timePoint(after: nanoseconds)
-                pthread_cond_timedwait(condition, mutex, &until)
+                // A wait ends after a year at the latest, so that no sum overflows. The loop then waits again.
+                Platform.wait(for: condition, mutex: mutex, nanoseconds: Int(min(nanoseconds, 31_536_000_000_000_000)))
             }
         }
     }
@@ -59,17 +57,6 @@ package final class Monitor<State: Sendable>: @unchecked Sendable {
     /// Wakes all waiting threads, so that they check the state again.
     package func signal() {
         pthread_cond_broadcast(condition)
-    }
-
-    private static func timePoint(after nanoseconds: UInt64) -> timespec {
-        var now = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &now)
-        // A wait ends after a year at the latest, so that the sum cannot overflow. The caller then waits again.
-        let bounded = min(nanoseconds, 31_536_000_000_000_000)
-        let sum = UInt64(now.tv_nsec) + bounded
-        now.tv_sec += Int(sum / 1_000_000_000)
-        now.tv_nsec = Int(sum % 1_000_000_000)
-        return now
     }
 
     /// Stops the process if a pthread call failed. That happens only if this file is wrong or memory is exhausted.

@@ -1,6 +1,4 @@
-internal import Glibc
-
-/// The clock for deadlines and leases (`CLOCK_BOOTTIME`).
+/// The clock for deadlines and leases.
 ///
 /// It never goes back and cannot be set. It also counts the time while the host is suspended, so that leases expire
 /// during a suspension.
@@ -9,7 +7,7 @@ package enum MonotonicClock {
     ///
     /// Only values of processes on the same host can be compared.
     package static func nanoseconds() -> UInt64 {
-        read(CLOCK_BOOTTIME)
+        read(Platform.continuousClock)
     }
 }
 
@@ -23,7 +21,7 @@ package enum WallClock {
 
 private func read(_ clock: clockid_t) -> UInt64 {
     var time = timespec()
-    // This fails only for an unknown clock, and Linux always has these two.
+    // This fails only for an unknown clock, and every system has these two.
     clock_gettime(clock, &time)
     // A time before 1970 is returned as 1970.
     guard time.tv_sec >= 0 else { return 0 }

@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// A source of random numbers from the kernel, for seeds, identities and election timeouts.
 package enum RandomSource {
     /// Returns 64 random bits. Can be called from any thread.
@@ -7,10 +5,9 @@ package enum RandomSource {
     /// Blocks only if the kernel has not collected enough randomness since the host started.
     package static func next() -> UInt64 {
         var value: UInt64 = 0
-        // getentropy calls getrandom(2), and repeats the call after a signal.
         let code = withUnsafeMutableBytes(of: &value) { bytes -> CInt in
             guard let start = bytes.baseAddress else { return -1 }
-            return getentropy(start, bytes.count)
+            return Platform.fillRandomly(start, count: bytes.count)
         }
         // Without random numbers, two clusters could get the same identity.
         precondition(code == 0, "getentropy failed with error \(errno)")

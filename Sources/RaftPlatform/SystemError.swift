@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// The error of a system call.
 package struct SystemError: FileError, CustomStringConvertible {
     package let code: CInt

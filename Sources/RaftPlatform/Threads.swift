@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// The function that starts the threads of this module.
 enum Threads {
     /// Starts a detached thread that runs `body`, and stops the process with a message if the system cannot start a
@@ -21,28 +19,17 @@ enum Threads {
         defer { pthread_sigmask(SIG_SETMASK, &previous, nil) }
 
         let start = Unmanaged.passRetained(ThreadStart(name: name, body: body))
-        var thread = pthread_t()
-        let code = pthread_create(
-            &thread, &attributes,
-            { argument in
-                guard let argument else { return nil }
-                let start = Unmanaged<ThreadStart>.fromOpaque(argument).takeRetainedValue()
-                Threads.setName(start.name)
-                start.body()
-                return nil
-            }, start.toOpaque())
+        let code = Platform.startThread(&attributes, argument: start.toOpaque())
         precondition(code == 0, "cannot start thread \(name): error \(code)")
     }
 
-    /// Sets the name of the calling thread that `ps -L`, debuggers and core dumps show. The kernel keeps the first 15
-    /// bytes.
-    private static func setName(_ name: String) {
-        // Swift's Glibc module does not have pthread_setname_np, because it does not define _GNU_SOURCE.
-        let file = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
-        guard file >= 0 else { return }
-        var name = name
-        _ = name.withUTF8 { write(file, $0.baseAddress, $0.count) }
-        close(file)
+    /// Runs a new thread, with the argument that `start` has made.
+    static func run(_ argument: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
+        guard let argument else { return nil }
+        let start = Unmanaged<ThreadStart>.fromOpaque(argument).takeRetainedValue()
+        Platform.setThreadName(start.name)
+        start.body()
+        return nil
     }
 }
 

@@ -1,5 +1,3 @@
-internal import Glibc
-
 /// A thread that runs jobs one after the other, in the order in which they were scheduled.
 ///
 /// Use it for work that blocks, such as a disk commit or a call of a C library. Such work must not run on an event loop
@@ -20,7 +18,7 @@ package final class WorkerThread: Sendable {
     private struct Queue {
         var jobs: [@Sendable () -> Void] = []
         var phase = Phase.working
-        var thread: pthread_t?
+        var thread: UInt?
     }
 
     private let queue: Monitor<Queue>
@@ -66,10 +64,10 @@ package final class WorkerThread: Sendable {
     /// job.
     package func stopAndJoin() {
         stop()
-        let caller = pthread_self()
+        let caller = Platform.threadID
         queue.wait { queue -> WaitStep<Void> in
             if queue.phase == .finished { return .done(()) }
-            if let thread = queue.thread, pthread_equal(thread, caller) != 0 { return .done(()) }
+            if queue.thread == caller { return .done(()) }
             return .wait
         }
     }
@@ -81,7 +79,7 @@ package final class WorkerThread: Sendable {
     }
 
     private static func run(_ queue: Monitor<Queue>) {
-        let thread = pthread_self()
+        let thread = Platform.threadID
         queue.withLock { $0.thread = thread }
         var batch: [@Sendable () -> Void] = []
         while true {

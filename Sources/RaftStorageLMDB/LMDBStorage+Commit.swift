@@ -1,8 +1,8 @@
 import CLMDB
-import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership
+import RaftPlatform
 import Synchronization
 
 extension LMDBStorage {

@@ -1,5 +1,4 @@
 import CLMDB
-import Glibc
 import RaftCore
 import RaftFiles
 import RaftMembership

@@ -1,4 +1,4 @@
-internal import Glibc
+internal import RaftPlatform
 internal import Synchronization
 
 /// The state that a ``RaftTracer`` shares with all tracers that were derived from it.

@@ -1,6 +1,6 @@
-internal import Glibc
+internal import RaftPlatform
 
-#if Journald
+#if Journald && os(Linux)
 internal import CSystemd
 #endif
 
@@ -10,7 +10,7 @@ struct SystemJournal: JournalWriter {
 
     /// Whether this build has libsystemd, and journald's socket exists.
     static var isAvailable: Bool {
-        #if Journald
+        #if Journald && os(Linux)
         access(socket, W_OK) == 0
         #else
         false
@@ -19,7 +19,7 @@ struct SystemJournal: JournalWriter {
 
     /// Writes a record, and returns false if there is no journal. Blocks while journald does not respond.
     func write(_ record: JournalRecord) -> Bool {
-        #if Journald
+        #if Journald && os(Linux)
         // Without journald's socket, libsystemd reports success and drops the record. The socket can disappear at
         // any time, so it is checked for each record. This takes about one microsecond; the record takes about
         // twenty.

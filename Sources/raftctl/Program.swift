@@ -1,5 +1,5 @@
 import ArgumentParser
-import Glibc
+import RaftPlatform
 
 /// Runs `raftctl`. Prints a failure as one line on standard error, and ends with its exit code.
 @main

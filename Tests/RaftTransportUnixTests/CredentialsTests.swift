@@ -3,6 +3,7 @@ import NIOCore
 import RaftCore
 import RaftMembership
 import RaftNetwork
+import RaftPlatform
 import TestHelpers
 import Testing
 
@@ -20,7 +21,7 @@ struct CredentialsTests {
 
     @Test("The structure has the layout of the kernel")
     func layout() {
-        #expect(MemoryLayout<PeerCredentials>.size == 12)
+        #expect(MemoryLayout<Platform.Credentials>.size == 12)
     }
 
     @Test("The kernel names the process that connected")

@@ -1,6 +1,7 @@
 import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 import TestHelpers
 import Testing
@@ -14,7 +15,7 @@ struct SocketFileTests {
     func stale() async throws {
         let directory = try TemporaryDirectory()
         let path = directory.path + "/node.sock"
-        let dead = try UnixSocketAddress.makeSocket()
+        let dead = Platform.makeSocket(family: AF_UNIX)
         let address = UnixSocketAddress(path, isAbstract: false)
         #expect(address.withSockAddr { bind(dead, $0, $1) } == 0)
         #expect(listen(dead, 1) == 0)
@@ -38,7 +39,7 @@ struct SocketFileTests {
         await first.stop()
 
         let path = directory.path + "/foreign.sock"
-        let foreign = try UnixSocketAddress.makeSocket()
+        let foreign = Platform.makeSocket(family: AF_UNIX)
         defer { close(foreign) }
         let address = UnixSocketAddress(path, isAbstract: false)
         #expect(address.withSockAddr { bind(foreign, $0, $1) } == 0)
@@ -84,7 +85,7 @@ struct SocketFileTests {
         #expect(lstat(path, &status) == 0 && status.st_mode & 0o777 == 0o600)
         // Another process replaces the socket file.
         unlink(path)
-        let foreign = try UnixSocketAddress.makeSocket()
+        let foreign = Platform.makeSocket(family: AF_UNIX)
         defer { close(foreign) }
         #expect(UnixSocketAddress(path, isAbstract: false).withSockAddr { bind(foreign, $0, $1) } == 0)
         await node.stop()
@@ -188,10 +189,18 @@ struct SocketFileTests {
         #expect(directory.contents.isEmpty)
     }
 
+    @Test("A path that is too long for this system is refused, and not cut")
+    func longPath() throws {
+        close(try UnixSocketAddress(String(repeating: "a", count: 107), isAbstract: false).makeSocket())
+        let address = UnixSocketAddress(String(repeating: "a", count: 108), isAbstract: false)
+        let error = #expect(throws: SystemError.self) { try address.connect() }
+        #expect(error?.code == ENAMETOOLONG)
+    }
+
     @Test("Sockets from systemd are used as they are, and their files are kept")
     func inherited() async throws {
         let directory = try TemporaryDirectory()
-        let descriptor = try UnixSocketAddress.makeSocket()
+        let descriptor = Platform.makeSocket(family: AF_UNIX)
         let target = UnixSocketAddress(directory.path + "/node.sock", isAbstract: false)
         #expect(target.withSockAddr { bind(descriptor, $0, $1) } == 0)
         #expect(listen(descriptor, 1) == 0)

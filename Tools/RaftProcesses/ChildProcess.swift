@@ -1,4 +1,5 @@
 import Foundation
+import RaftPlatform
 import Synchronization
 
 /// The reason why a process or a cluster of processes did not work, in one line.
@@ -69,7 +70,7 @@ package final class ChildProcess: Sendable {
 
     /// Sends a signal, unless the process has ended.
     package func signal(_ number: Int32) {
-        collected.withLock { if $0 == nil { Glibc.kill(id, number) } }
+        collected.withLock { if $0 == nil { RaftPlatform.kill(id, number) } }
     }
 
     /// Ends the process as a crash would, and waits for its end.

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Glibc
 import RaftClient
 import RaftPlatform
 import RaftProcesses
@@ -147,18 +146,18 @@ struct RaftBench: AsyncParsableCommand {
             } else {
                 try command.run()
             }
-            Glibc.exit(0)
+            RaftPlatform.exit(0)
         } catch {
             Cleanup.shared.run()
             let code = (error as? BenchError)?.isUsage == true ? 64 : exitCode(for: error).rawValue
             if code == 0 {
                 print(message(for: error))
-                Glibc.exit(code)
+                RaftPlatform.exit(code)
             }
             let reason = error is BenchError ? "\(error)" : message(for: error)
             let line = "raft-bench: " + reason.split(whereSeparator: \.isNewline).joined(separator: " ") + "\n"
             _ = line.withCString { write(STDERR_FILENO, $0, line.utf8.count) }
-            Glibc.exit(code)
+            RaftPlatform.exit(code)
         }
     }
 

@@ -1,6 +1,11 @@
-import FoundationEssentials
 import Hummingbird
 import RaftService
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// The HTTP interface of the hall. Every process answers every request.
 struct SeatsController {

@@ -1,10 +1,15 @@
-import FoundationEssentials
 import Hummingbird
 import Logging
 import RaftService
 import RaftTesting
 import Synchronization
 import Testing
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 @testable import Seats
 

@@ -1,5 +1,9 @@
 // The only file of the plugin that needs Foundation, and only its small part without ICU.
+#if canImport(FoundationEssentials)
 public import FoundationEssentials
+#else
+public import Foundation
+#endif
 
 extension KeyValueStore {
     /// Sets the value of a key to the JSON of `value`, so that programs in any language can read it.

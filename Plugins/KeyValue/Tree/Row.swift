@@ -1,4 +1,8 @@
+#if canImport(Glibc)
 import Glibc
+#else
+import Darwin
+#endif
 
 /// A view of one row of ``PackedRows``: a key, a payload, and perhaps a large value that lies elsewhere.
 ///

@@ -148,7 +148,7 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
     // MARK: Files
 
     public func open() throws -> [StateRecord] {
-        if let bytes = options.maximumMemory { sqlite3_hard_heap_limit64(Int64(bytes)) }
+        if let bytes = options.maximumMemory { limitSQLiteHeap(to: Int64(bytes)) }
         return try database.open()
     }
 

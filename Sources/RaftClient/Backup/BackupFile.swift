@@ -1,5 +1,4 @@
 import CRaftChecksum
-import Glibc
 import RaftCore
 import RaftFiles
 import RaftPlatform

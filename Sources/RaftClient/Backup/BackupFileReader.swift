@@ -1,5 +1,5 @@
-import Glibc
 package import RaftCore
+import RaftPlatform
 import Synchronization
 
 /// Reads a backup file, and verifies each chunk that it reads.

@@ -1,6 +1,6 @@
-import Glibc
 package import RaftCore
 import RaftFiles
+import RaftPlatform
 
 /// Writes a backup file, which gets its name only when it is complete and synced.
 ///

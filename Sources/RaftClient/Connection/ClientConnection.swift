@@ -1,8 +1,8 @@
-import Glibc
 package import NIOCore
 package import RaftCore
 import RaftMembership
 package import RaftNetwork
+import RaftPlatform
 
 /// A connection to one node, with callbacks. `RaftClient` is built on it, and load generators use it directly.
 ///

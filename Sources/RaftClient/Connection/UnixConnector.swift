@@ -1,6 +1,6 @@
-import Glibc
 import RaftCore
 import RaftNetwork
+import RaftPlatform
 
 /// Connects to the Unix domain sockets of nodes.
 enum UnixConnector {

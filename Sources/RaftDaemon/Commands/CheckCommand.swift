@@ -1,5 +1,5 @@
 import ArgumentParser
-import Glibc
+import RaftPlatform
 
 /// `check`
 struct CheckCommand: DaemonCommand {

@@ -1,6 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
-import Glibc
+import RaftPlatform
 
 /// The options that name the configuration file and override settings.
 struct ConfigurationOptions: ParsableArguments {
@@ -45,7 +45,7 @@ struct ConfigurationFile: Sendable {
         while size < bytes.count {
             let count = bytes.withUnsafeMutableBytes { buffer in
                 let rest = UnsafeMutableRawBufferPointer(rebasing: buffer[size...])
-                return Glibc.read(file, rest.baseAddress, rest.count)
+                return RaftPlatform.read(file, rest.baseAddress, rest.count)
             }
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else { throw wrong(String(cString: strerror(errno))) }

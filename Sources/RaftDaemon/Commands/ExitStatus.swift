@@ -1,5 +1,5 @@
 import ArgumentParser
-import Glibc
+import RaftPlatform
 
 /// The exit codes of a daemon.
 enum ExitStatus {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
-import Glibc
 import Logging
+import RaftPlatform
 import ServiceLifecycle
 import UnixSignals
 

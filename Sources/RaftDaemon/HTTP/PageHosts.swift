@@ -1,6 +1,6 @@
-import Glibc
 import NIOCore
 import RaftCore
+import RaftPlatform
 
 /// The names under which a node serves the page for operators and its data, beside IP addresses and `localhost`.
 ///

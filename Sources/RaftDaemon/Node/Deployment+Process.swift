@@ -1,8 +1,8 @@
 import FoundationEssentials
-import Glibc
 import RaftClient
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 extension Deployment {
     /// Finds out how this process runs.

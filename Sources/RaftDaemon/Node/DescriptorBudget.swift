@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 import RaftTracing
 
 /// The shares of the file descriptors that the process may open. Connections get only a part of them, because a node

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import Glibc
 import RaftPlatform
 import RaftService
 

@@ -1,5 +1,5 @@
-import Glibc
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 import RaftTracingJournald
 

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// The folder of a configuration file. Relative paths in settings start there, and not in the working directory.
 struct ConfigurationFolder: Sendable {

@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 import RaftPlatform
 import RaftTracing
@@ -13,7 +12,7 @@ extension CrashCounter {
         // A whole block, allocated now, so that the numbers are also kept when the disk is full.
         let block: UInt64 = 4096
         if try file.size() < block {
-            let failure = posix_fallocate(file.number, 0, off_t(block))
+            let failure = Platform.allocate(file.number, from: 0, count: Int(block))
             guard failure == 0 else { throw StorageError(system: failure, "allocate", file.path) }
         }
         guard let address = MappedFiles.map(file.number, size: size) else {
@@ -26,9 +25,8 @@ extension CrashCounter {
 
     /// A number that differs between programs: from the size of the executable and the time of its last change.
     private static var program: UInt64 {
-        var status = stat()
-        guard stat("/proc/self/exe", &status) == 0 else { return 0 }
-        let changed = Int64(status.st_mtim.tv_sec) &* 1_000_000_000 &+ Int64(status.st_mtim.tv_nsec)
-        return UInt64(bitPattern: changed &+ Int64(status.st_size))
+        guard let file = Platform.executable else { return 0 }
+        let changed = Int64(file.changed.tv_sec) &* 1_000_000_000 &+ Int64(file.changed.tv_nsec)
+        return UInt64(bitPattern: changed &+ file.size)
     }
 }

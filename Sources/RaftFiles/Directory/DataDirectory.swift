@@ -1,4 +1,3 @@
-import Glibc
 package import RaftCore
 import RaftPlatform
 
@@ -83,7 +82,7 @@ package struct DataDirectory: Sendable {
     }
 
     package func rename(_ file: String, to other: String) throws(StorageError) {
-        guard Glibc.rename(file, other) == 0 else { throw StorageError(system: errno, "rename", file) }
+        try File.rename(file, to: other)
     }
 
     /// Returns the names of the files in the directory, in any order.

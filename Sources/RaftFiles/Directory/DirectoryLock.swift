@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 import RaftPlatform
 
@@ -20,9 +19,6 @@ package final class DirectoryLock: Sendable {
 
     private let descriptor: StorageFile
 
-    /// Linux's number for a lock that belongs to the open file. Swift does not import the name.
-    private static let setOpenFileLock: Int32 = 37
-
     /// - Throws: `StorageError` code `locked` if another process or object holds the lock.
     package init(directory: String, for purpose: Purpose) throws {
         let path = directory + "/LOCK"
@@ -33,7 +29,7 @@ package final class DirectoryLock: Sendable {
         var request = flock()
         request.l_type = Int16(flags == O_RDONLY ? F_RDLCK : F_WRLCK)
         request.l_whence = Int16(SEEK_SET)
-        guard fcntl(descriptor.number, Self.setOpenFileLock, &request) == 0 else {
+        guard fcntl(descriptor.number, Platform.setOpenFileLock, &request) == 0 else {
             let code = errno
             guard code == EAGAIN || code == EACCES else { throw StorageError(system: code, "lock", path) }
             throw StorageError(

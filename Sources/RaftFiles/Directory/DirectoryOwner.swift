@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 package import RaftMembership
 import RaftPlatform

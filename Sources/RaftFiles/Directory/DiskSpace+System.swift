@@ -1,7 +1,10 @@
-import Glibc
 package import RaftCore
+import RaftPlatform
 
 extension DiskSpace {
+    /// The size of a file system that does not know its size. It limits nothing, and its sums do not overflow.
+    static let unknownBytes = 1 << 60
+
     /// Measures the file system of an open file.
     package init(of descriptor: Int32) {
         var status = statvfs()
@@ -15,12 +18,9 @@ extension DiskSpace {
     }
 
     private init(_ status: statvfs) {
-        // Some file systems do not know their size. This value is so large that it limits nothing, and its sums do not
-        // overflow.
-        let unknown = 1 << 60
-        self.init(total: unknown, available: unknown)
+        self.init(total: Self.unknownBytes, available: Self.unknownBytes)
         guard status.f_blocks > 0, status.f_frsize > 0 else { return }
-        let most = UInt(unknown) / UInt(status.f_frsize)
+        let most = UInt(Self.unknownBytes) / UInt(status.f_frsize)
         total = Int(min(UInt(status.f_blocks), most) * UInt(status.f_frsize))
         available = Int(min(UInt(status.f_bavail), most) * UInt(status.f_frsize))
     }

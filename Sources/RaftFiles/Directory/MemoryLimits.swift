@@ -1,6 +1,6 @@
-import Glibc
+import RaftPlatform
 
-/// The limits of the memory that this process may use.
+/// The limits of the memory that this process may use. A system without `/proc` has no cgroups.
 package enum MemoryLimits {
     /// One limit, and the bytes that count for it.
     package struct Usage: Hashable, Sendable {
@@ -19,12 +19,10 @@ package enum MemoryLimits {
     /// Measures the use of each limit that is set: those of the cgroup and its parents, and that of `ulimit -d`.
     package static func measure() -> [Usage] {
         let cgroups = usage(ofCgroups: lines(of: "/proc/self/cgroup"), under: "/sys/fs/cgroup")
-        var limit = rlimit()
-        guard getrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit) == 0, limit.rlim_cur != .max else {
-            return cgroups
-        }
+        let limit = Platform.dataLimit
+        guard limit != .max else { return cgroups }
         let used = sum(of: ["VmData:"], in: "/proc/self/status") &* 1024
-        return cgroups + [Usage(name: "ulimit -d", used: used, limit: UInt64(limit.rlim_cur))]
+        return cgroups + [Usage(name: "ulimit -d", used: used, limit: limit)]
     }
 
     /// Measures the cgroups that have a limit. The page cache does not count, because the kernel takes it back.
@@ -40,10 +38,7 @@ package enum MemoryLimits {
     static var fingerprint: UInt64 {
         let host = UInt64(clamping: sysconf(Int32(_SC_PHYS_PAGES))) &* UInt64(clamping: sysconf(Int32(_SC_PAGESIZE)))
         let cgroup = lowestLimit(ofCgroups: lines(of: "/proc/self/cgroup"), under: "/sys/fs/cgroup")
-        let process = [RLIMIT_AS, RLIMIT_DATA].map { resource -> UInt64 in
-            var limit = rlimit()
-            return getrlimit(__rlimit_resource_t(resource.rawValue), &limit) == 0 ? UInt64(limit.rlim_cur) : .max
-        }
+        let process = [Platform.addressSpaceLimit, Platform.dataLimit]
         return process.reduce(min(host, cgroup)) { $0 &* 31 &+ $1 }
     }
 

@@ -1,4 +1,3 @@
-package import Glibc
 package import RaftCore
 package import RaftPlatform
 
@@ -86,15 +85,7 @@ extension StorageFile {
 
     /// Asks the file system to overwrite this empty file in place (`chattr +C`). Otherwise btrfs needs free space for
     /// every write, also within allocated space (rule D4). Other file systems refuse the request, which is ignored.
-    package func disableCopyOnWrite() {
-        // FS_IOC_GETFLAGS, FS_IOC_SETFLAGS and FS_NOCOW_FL. Swift does not import the names.
-        let getFlags: UInt = 0x8008_6601
-        let setFlags: UInt = 0x4008_6602
-        var flags = 0
-        guard ioctl(number, getFlags, &flags) == 0 else { return }
-        flags |= 0x80_0000
-        _ = ioctl(number, setFlags, &flags)
-    }
+    package func disableCopyOnWrite() { Platform.disableCopyOnWrite(of: number) }
 }
 
 /// A file that stays open as long as this object is referenced.

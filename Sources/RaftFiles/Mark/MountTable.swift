@@ -1,4 +1,3 @@
-import Glibc
 import RaftPlatform
 
 /// The mounts visible to this process, as listed in `/proc/self/mountinfo`.

@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 import RaftPlatform
 
@@ -47,9 +46,6 @@ struct DirectAppender: ~Copyable, @unchecked Sendable {
 
     /// Returns whether `bytes` were written.
     private func writeDirectly(_ bytes: UnsafeRawBufferPointer, to file: borrowing StorageFile) -> Bool {
-        let flags = fcntl(file.number, F_GETFL)
-        guard flags >= 0, fcntl(file.number, F_SETFL, flags | __O_DIRECT) == 0 else { return false }
-        defer { _ = fcntl(file.number, F_SETFL, flags) }
-        return (try? file.write(bytes, at: written)) != nil
+        Platform.bypassingCache(of: file.number) { (try? file.write(bytes, at: written)) != nil }
     }
 }

@@ -1,4 +1,3 @@
-import Glibc
 import RaftPlatform
 import Synchronization
 
@@ -45,11 +44,6 @@ final class GradualRemoval: Sendable {
         guard fstat(file, &status) == 0, status.st_nlink == 0, status.st_size > smallSize, fstatvfs(file, &disk) == 0,
             Double(disk.f_bavail) * Double(disk.f_frsize) >= 8 * Double(status.st_size)
         else { return nil }
-        // F_SETSIG and F_SETLEASE; Swift does not import the names. Only the sole user of a file gets a write lease.
-        // An `open` during the lease sends a signal: SIGURG is ignored by default, and SIGIO would end the process.
-        let setSignal: Int32 = 10
-        let setLease: Int32 = 1024
-        guard fcntl(file, setSignal, SIGURG) == 0, fcntl(file, setLease, F_WRLCK) == 0 else { return nil }
-        return fcntl(file, setLease, F_UNLCK) == 0 ? UInt64(status.st_size) : nil
+        return Platform.isSoleUser(of: file) ? UInt64(status.st_size) : nil
     }
 }

@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 import RaftMembership
 import RaftPlatform
@@ -70,7 +69,7 @@ final class SnapshotFileWriter: SnapshotWriter {
 
     /// Starts to write the changed pages in `range` to disk, and removes the others from the page cache.
     private func evict(_ range: Range<UInt64>) {
-        posix_fadvise(descriptor.number, off_t(range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
+        Platform.dropCachedPages(of: descriptor.number, from: range.lowerBound, count: range.count)
     }
 
     func finish(as snapshot: Snapshot) throws {

@@ -1,4 +1,3 @@
-import Glibc
 package import NIOCore
 package import RaftCore
 import RaftPlatform
@@ -49,7 +48,7 @@ package final class HostResolver: Sendable {
 
     package static func systemLookUp(_ host: String, port: UInt16) throws(TransportError) -> [SocketAddress] {
         var hints = addrinfo()
-        hints.ai_socktype = CInt(SOCK_STREAM.rawValue)
+        hints.ai_socktype = Platform.streamSocket
         var list: UnsafeMutablePointer<addrinfo>?
         let code = getaddrinfo(host, nil, &hints, &list)
         guard code == 0 else {

@@ -1,4 +1,3 @@
-import Glibc
 import NIOCore
 package import RaftCore
 import RaftPlatform
@@ -23,13 +22,12 @@ package enum InternetAddress {
         guard let target = try? SocketAddress(ipAddress: host, port: Int(port)) else {
             throw wrong("listen on an IP address, for example tcp:127.0.0.1:\(port)")
         }
-        let type = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
-        let descriptor = socket(target.protocol == .inet6 ? AF_INET6 : AF_INET, type, 0)
+        let descriptor = Platform.makeSocket(family: target.protocol == .inet6 ? AF_INET6 : AF_INET)
         guard descriptor >= 0 else { throw wrong("\(SystemError.last())") }
         var yes: CInt = 1
         // A node that starts again need not wait until the connections of its last run have timed out.
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &yes, socklen_t(MemoryLayout<CInt>.size))
-        let result = target.withSockAddr { pointer, size in Glibc.bind(descriptor, pointer, socklen_t(size)) }
+        let result = target.withSockAddr { pointer, size in RaftPlatform.bind(descriptor, pointer, socklen_t(size)) }
         guard result == 0 else {
             let error = SystemError.last()
             close(descriptor)

@@ -1,4 +1,3 @@
-import Glibc
 import NIOCore
 import RaftCore
 import RaftPlatform
@@ -47,7 +46,7 @@ final class SocketFile: Sendable {
             guard let held = claim, FileIdentity(path) == nil else { return nil }
             if FileIdentity(descriptor: held.lock) != FileIdentity(path + ".lock") {
                 let lock = try Self.acquireLock(path)
-                Glibc.close(held.lock)
+                RaftPlatform.close(held.lock)
                 claim?.lock = lock
             }
             let (descriptor, identity) = try Self.bindLocked(path, mode: mode)
@@ -78,20 +77,20 @@ final class SocketFile: Sendable {
         // lock.
         for _ in 0..<3 {
             let descriptor: CInt
-            do { descriptor = try UnixSocketAddress.makeSocket() } catch {
+            do { descriptor = try address.makeSocket() } catch {
                 throw TransportError("address unix:\(path) cannot be listened on: \(error)")
             }
             // On Linux the file gets the mode of the socket, so that other users can connect at no time.
             fchmod(descriptor, mode)
-            if address.withSockAddr({ Glibc.bind(descriptor, $0, $1) }) == 0 {
+            if address.withSockAddr({ RaftPlatform.bind(descriptor, $0, $1) }) == 0 {
                 // The umask may have removed permissions. Nothing can connect before `listen`.
                 chmod(path, mode)
                 if let identity = FileIdentity(path) { return (descriptor, identity) }
-                Glibc.close(descriptor)
+                RaftPlatform.close(descriptor)
                 throw TransportError("address unix:\(path) was removed by another process while it was bound")
             }
             let error = SystemError.last()
-            Glibc.close(descriptor)
+            RaftPlatform.close(descriptor)
             guard error.code == EADDRINUSE else {
                 throw TransportError("address unix:\(path) cannot be listened on: \(error)")
             }
@@ -121,7 +120,7 @@ final class SocketFile: Sendable {
             default: throw TransportError("address unix:\(path) exists, and connecting to it fails: \(error)")
             }
         }
-        Glibc.close(probe)
+        RaftPlatform.close(probe)
         throw inUse(path)
     }
 
@@ -144,12 +143,12 @@ final class SocketFile: Sendable {
             }
             guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
                 let error = SystemError.last()
-                Glibc.close(lock)
+                RaftPlatform.close(lock)
                 if error.code == EWOULDBLOCK { throw inUse(path) }
                 throw TransportError("address unix:\(path) cannot be locked by \(lockPath): \(error)")
             }
             if let held = FileIdentity(descriptor: lock), held == FileIdentity(lockPath) { return lock }
-            Glibc.close(lock)
+            RaftPlatform.close(lock)
         }
         throw inUse(path)
     }
@@ -157,7 +156,7 @@ final class SocketFile: Sendable {
     private static func releaseLock(_ lock: CInt, _ path: String) {
         // While it is locked, so that no other process has locked the removed file.
         if FileIdentity(descriptor: lock) == FileIdentity(path + ".lock") { unlink(path + ".lock") }
-        Glibc.close(lock)
+        RaftPlatform.close(lock)
     }
 }
 

@@ -1,4 +1,3 @@
-import Glibc
 package import NIOCore
 import NIOPosix
 package import RaftCore
@@ -82,19 +81,14 @@ package enum SocketListener {
         let (descriptor, file) = try open(address, options)
         // Not left to NIO, which on an error does not give the descriptor back. An inherited socket is listened on
         // already.
-        guard options.inheritedDescriptor != nil || Glibc.listen(descriptor, Self.backlog) == 0 else {
+        guard options.inheritedDescriptor != nil || RaftPlatform.listen(descriptor, Self.backlog) == 0 else {
             let error = SystemError.last()
             close(descriptor)
             if error.code == EADDRINUSE { throw InternetAddress.inUse(address) }
             throw TransportError("address \(address) cannot be listened on: \(error)")
         }
         let isUnix = UnixSocketAddress(address) != nil
-        if options.waitsForFirstBytes, !isUnix {
-            var seconds: CInt = 3
-            // The listener also works without this.
-            _ = setsockopt(
-                descriptor, CInt(IPPROTO_TCP), TCP_DEFER_ACCEPT, &seconds, socklen_t(MemoryLayout<CInt>.size))
-        }
+        if options.waitsForFirstBytes, !isUnix { Platform.deferAccept(on: descriptor, seconds: 3) }
         let allowed = options.allowedUserIDs
         let acceptingLoop = eventLoops.next()
         @Sendable func accept(on descriptor: CInt, isPaused: Bool) -> EventLoopFuture<any Channel> {
@@ -185,10 +179,13 @@ package enum SocketListener {
     }
 
     private static func bindAbstract(_ name: String, _ address: RaftAddress) throws(TransportError) -> CInt {
+        guard Platform.hasAbstractSockets else {
+            throw TransportError("address \(address) is an abstract socket, which only Linux has: use unix:/path")
+        }
         do throws(SystemError) {
-            let descriptor = try UnixSocketAddress.makeSocket()
             let target = UnixSocketAddress(name, isAbstract: true)
-            guard target.withSockAddr({ Glibc.bind(descriptor, $0, $1) }) == 0 else {
+            let descriptor = try target.makeSocket()
+            guard target.withSockAddr({ RaftPlatform.bind(descriptor, $0, $1) }) == 0 else {
                 let error = SystemError.last()
                 close(descriptor)
                 throw error

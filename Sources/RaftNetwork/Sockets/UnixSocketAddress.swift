@@ -1,4 +1,3 @@
-package import Glibc
 package import RaftCore
 package import RaftPlatform
 
@@ -7,11 +6,14 @@ package import RaftPlatform
 package struct UnixSocketAddress: Sendable {
     private var address = sockaddr_un()
     private let length: socklen_t
+    /// The error for an address that only other systems can use. macOS has shorter paths, and no abstract names.
+    private var refusal: SystemError?
 
-    /// - Parameter name: A path or name of at most `RaftAddress.maximumPathBytes`, which `RaftAddress` has checked.
     package init(_ name: String, isAbstract: Bool) {
         address.sun_family = sa_family_t(AF_UNIX)
-        let bytes = Array(name.utf8.prefix(RaftAddress.maximumPathBytes))
+        let bytes = Array(name.utf8.prefix(MemoryLayout.size(ofValue: address.sun_path) - 1))
+        if bytes.count < name.utf8.count { refusal = SystemError(code: ENAMETOOLONG) }
+        if isAbstract, !Platform.hasAbstractSockets { refusal = SystemError(code: EAFNOSUPPORT) }
         withUnsafeMutableBytes(of: &address.sun_path) { $0[(isAbstract ? 1 : 0)...].copyBytes(from: bytes) }
         // Abstract: a zero in front and none behind. A path: none in front and one behind.
         let offset = MemoryLayout<sockaddr_un>.size - MemoryLayout.size(ofValue: address.sun_path)
@@ -36,8 +38,8 @@ package struct UnixSocketAddress: Sendable {
     /// Connects a non-blocking socket. A Unix domain socket connects at once or not at all.
     /// - Returns: The descriptor, which the caller closes.
     package func connect() throws(SystemError) -> CInt {
-        let descriptor = try Self.makeSocket()
-        guard withSockAddr({ Glibc.connect(descriptor, $0, $1) }) == 0 else {
+        let descriptor = try makeSocket()
+        guard withSockAddr({ RaftPlatform.connect(descriptor, $0, $1) }) == 0 else {
             let error = SystemError.last()
             close(descriptor)
             throw error
@@ -45,9 +47,10 @@ package struct UnixSocketAddress: Sendable {
         return descriptor
     }
 
-    package static func makeSocket() throws(SystemError) -> CInt {
-        let type = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_NONBLOCK.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
-        let descriptor = socket(AF_UNIX, type, 0)
+    /// Creates a non-blocking socket for this address. Throws if this system cannot use the address.
+    package func makeSocket() throws(SystemError) -> CInt {
+        if let refusal { throw refusal }
+        let descriptor = Platform.makeSocket(family: AF_UNIX)
         guard descriptor >= 0 else { throw .last() }
         return descriptor
     }

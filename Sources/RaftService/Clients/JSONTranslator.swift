@@ -1,6 +1,11 @@
-import FoundationEssentials
 import RaftClient
 package import RaftCore
+
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
 
 /// Translates between JSON and the codec of a state machine, for clients that do not know its types. Works for types
 /// that are `Codable`.

@@ -1,4 +1,3 @@
-import Glibc
 import RaftClient
 import RaftFiles
 import RaftPlatform

@@ -1,5 +1,4 @@
 import CLMDB
-import Glibc
 import RaftPlatform
 
 /// Disk space allocated to the environment's file ahead of need (rule D4).
@@ -39,7 +38,7 @@ struct DiskReserve {
             // Not even tried: some file systems allocate everything that is left before they report a full disk.
             guard target - allocated <= available else { continue }
             repeat {
-                result = posix_fallocate(descriptor, off_t(allocated), off_t(target - allocated))
+                result = Platform.allocate(descriptor, from: allocated, count: target - allocated)
             } while result == EINTR
             switch result {
             case 0:

@@ -1,6 +1,6 @@
 import CLMDB
-import Glibc
 import RaftCore
+import RaftPlatform
 import Synchronization
 
 /// An open LMDB environment. Transactions are closures.
@@ -96,6 +96,7 @@ final class LMDBEnvironment: @unchecked Sendable {
             let outcome = mdb_txn_commit(transaction.pointer)
             // LMDB also returns EIO, without an error of the system, for a write that a full disk has cut short.
             try check("committing", outcome == EIO && errno != EIO ? ENOSPC : outcome)
+            try check("committing", Platform.completeSync(descriptor) == 0 ? 0 : EIO)
             return result
         }
     }

@@ -1,6 +1,6 @@
 import CLMDB
-import Glibc
 import RaftCore
+import RaftPlatform
 
 /// The result of an LMDB function: 0, an LMDB error code, or an `errno`.
 struct LMDBResult: RawRepresentable, Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// A lock for many readers or one writer. A waiting writer goes before later readers, so that it is not starved.
 final class ReadWriteLock: @unchecked Sendable {
@@ -10,7 +10,7 @@ final class ReadWriteLock: @unchecked Sendable {
         lock.initialize(to: pthread_rwlock_t())
         var attributes = pthread_rwlockattr_t()
         pthread_rwlockattr_init(&attributes)
-        pthread_rwlockattr_setkind_np(&attributes, Int32(PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP))
+        Platform.preferWriters(&attributes)
         pthread_rwlock_init(lock, &attributes)
         pthread_rwlockattr_destroy(&attributes)
     }

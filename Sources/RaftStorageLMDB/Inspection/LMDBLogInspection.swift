@@ -1,4 +1,3 @@
-import Glibc
 package import RaftCore
 import RaftFiles
 package import RaftMembership

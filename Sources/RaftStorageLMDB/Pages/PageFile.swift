@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 import RaftFiles
 import RaftPlatform
@@ -98,6 +97,6 @@ struct PageFile: ~Copyable {
         }
         try target.synchronize()
         // Drops the cache, so that verifying the copy reads the device if the system permits.
-        _ = posix_fadvise(target.number, 0, 0, POSIX_FADV_DONTNEED)
+        Platform.dropCachedPages(of: target.number, from: 0, count: 0)
     }
 }

@@ -1,4 +1,3 @@
-import Glibc
 import RaftCore
 import RaftFiles
 import RaftPlatform
@@ -144,7 +143,7 @@ final class WriteAheadLog: @unchecked Sendable {
     ///
     /// Large reads and writes leave pages of up to 2 MiB there. For each small write, the kernel would then visit all
     /// blocks of such a page, which takes a fifth of the processor time of a commit.
-    func dropCachedPages() { _ = posix_fadvise(file.number, 0, 0, POSIX_FADV_DONTNEED) }
+    func dropCachedPages() { Platform.dropCachedPages(of: file.number, from: 0, count: 0) }
 
     /// Allows the blocks of all records up to `number` to be used again.
     func release(through number: UInt64) {

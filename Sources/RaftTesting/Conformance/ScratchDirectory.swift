@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// A directory for one check, which is removed with this object. It is in memory if the system has room for files
 /// there: crashes are simulated, so no disk is needed.
@@ -8,7 +8,7 @@ final class ScratchDirectory: Sendable {
 
     init(_ purpose: String) throws(ScratchError) {
         var failure: Int32 = 0
-        for parent in ["/dev/shm", "/tmp"] {
+        for parent in Platform.temporaryDirectories {
             var template = Array("\(parent)/raft-\(purpose)-XXXXXX".utf8CString)
             let made = template.withUnsafeMutableBufferPointer { buffer in
                 buffer.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
@@ -19,8 +19,8 @@ final class ScratchDirectory: Sendable {
             }
             failure = errno
         }
-        throw ScratchError(
-            "cannot make a directory for the test in /dev/shm or /tmp: \(String(cString: strerror(failure)))")
+        let parents = Platform.temporaryDirectories.joined(separator: " or ")
+        throw ScratchError("cannot make a directory for the test in \(parents): \(String(cString: strerror(failure)))")
     }
 
     deinit { Self.remove(path) }

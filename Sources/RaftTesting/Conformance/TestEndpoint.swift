@@ -1,5 +1,5 @@
-import Glibc
 public import RaftMembership
+import RaftPlatform
 
 /// A place where a module under test can listen. Use the name, the directory or the port, as the module needs it.
 public struct TestEndpoint: Sendable {
@@ -22,14 +22,14 @@ public struct TestEndpoint: Sendable {
 
     /// Connects to the port, and returns the descriptor; nil if no socket listens there.
     func connect() -> CInt? {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let descriptor = socket(AF_INET, Platform.streamSocket, 0)
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
         address.sin_port = port.bigEndian
         let result = withUnsafePointer(to: address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                Glibc.connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
+                RaftPlatform.connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
             }
         }
         if result == 0 { return descriptor }
@@ -39,7 +39,7 @@ public struct TestEndpoint: Sendable {
 
     /// Asks the system for a port that is not in use.
     private static func freePort() throws(ScratchError) -> UInt16 {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let descriptor = socket(AF_INET, Platform.streamSocket, 0)
         guard descriptor >= 0 else { throw ScratchError("cannot make a socket: error \(errno)") }
         defer { close(descriptor) }
         var address = sockaddr_in()

@@ -1,4 +1,4 @@
-internal import Glibc
+internal import RaftPlatform
 internal import Synchronization
 
 /// A ring buffer with the latest events of a node, of all levels.
@@ -153,7 +153,7 @@ public final class FlightRecorder: Sendable {
         guard descriptor >= 0 else { throw FlightRecorderError("create \(path)", errno) }
         _ = flock(descriptor, LOCK_EX | LOCK_NB)
         // Allocate all space now. If the disk were full later, the events would no longer reach the file.
-        let failure = posix_fallocate(descriptor, 0, off_t(size))
+        let failure = Platform.allocate(descriptor, from: 0, count: size)
         guard failure == 0 else {
             unlink(path)
             close(descriptor)

@@ -1,4 +1,4 @@
-internal import Glibc
+internal import RaftPlatform
 
 /// The reason why a flight recorder could not be created, in one line.
 package struct FlightRecorderError: Error, CustomStringConvertible, Sendable {

@@ -1,4 +1,4 @@
-internal import Glibc
+internal import RaftPlatform
 internal import Synchronization
 
 /// Maps files into memory, so that a store into them never ends the process (rule D4).
@@ -22,7 +22,7 @@ package enum MappedFiles {
         _ = (addresses, sizes)
         var action = sigaction()
         action.sa_flags = SA_SIGINFO | SA_ONSTACK
-        action.__sigaction_handler.sa_sigaction = { signal, information, context in
+        Platform.setHandler(of: &action) { signal, information, context in
             MappedFiles.handle(signal, information: information, context: context)
         }
         return sigaction(SIGBUS, &action, previous) == 0
@@ -84,12 +84,12 @@ package enum MappedFiles {
     ) {
         // A signal from another process has no positive code, and no address.
         if let information, information.pointee.si_code > 0,
-            replaceMapping(around: UInt(bitPattern: information.pointee._sifields._sigfault.si_addr))
+            replaceMapping(around: Platform.faultAddress(of: information.pointee))
         {
             // The store is repeated now.
             return
         }
-        if previous.pointee.sa_flags & SA_SIGINFO != 0, let next = previous.pointee.__sigaction_handler.sa_sigaction {
+        if previous.pointee.sa_flags & SA_SIGINFO != 0, let next = Platform.handler(of: previous.pointee) {
             return next(signal, information, context)
         }
         sigaction(signal, previous, nil)

@@ -1,4 +1,4 @@
-internal import Glibc
+internal import RaftPlatform
 internal import Synchronization
 
 /// A sink that writes each event as one line to standard error.
@@ -41,8 +41,8 @@ public final class StandardErrorSink: TraceSink {
     /// `poll(2)` reports that a terminal is writable even if there is not enough space for a whole line. The terminal
     /// is opened again because `O_NONBLOCK` would otherwise also apply to other writers.
     private static func openNonBlocking(_ descriptor: CInt) -> CInt? {
-        guard isatty(descriptor) == 1 else { return nil }
-        let own = open("/proc/self/fd/\(descriptor)", O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
+        guard isatty(descriptor) == 1, let path = Platform.path(toReopen: descriptor) else { return nil }
+        let own = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
         return own >= 0 ? own : nil
     }
 
@@ -73,9 +73,9 @@ public final class StandardErrorSink: TraceSink {
     private func write(_ line: TraceLine, _ output: inout Output) -> Bool {
         var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
         // This also fails if nothing reads the pipe (a write would raise SIGPIPE) or if the descriptor is invalid.
-        guard poll(&request, 1, 0) == 1, request.revents == Int16(POLLOUT) else { return false }
+        guard poll(&request, 1, 0) == 1, Platform.allowsWrite(events: request.revents) else { return false }
         let bytes = output.isLineIncomplete ? [UInt8(ascii: "\n")] + line.bytes : line.bytes
-        let written = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+        let written = bytes.withUnsafeBytes { RaftPlatform.write(descriptor, $0.baseAddress, $0.count) }
         if written > 0 { output.isLineIncomplete = written < bytes.count }
         return written == bytes.count
     }

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// Rejects arguments that the argument parser would silently misread: text that is not valid UTF-8, and bundles of
 /// one-letter options such as `-5h`, which it would take for a request for help.

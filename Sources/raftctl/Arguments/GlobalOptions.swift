@@ -1,7 +1,7 @@
 import ArgumentParser
-import Glibc
 import RaftClient
 import RaftCore
+import RaftPlatform
 
 /// The format of results.
 enum OutputFormat: String, ExpressibleByArgument, CaseIterable {

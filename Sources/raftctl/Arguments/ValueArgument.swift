@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// Reads a value from the command line: the text itself, or standard input if the text is `-`.
 enum ValueArgument {

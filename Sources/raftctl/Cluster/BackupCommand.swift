@@ -1,5 +1,4 @@
 import ArgumentParser
-import Glibc
 import RaftClient
 import RaftCore
 import RaftMembership

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// Writes complete results. Escapes control characters on a terminal, because answers may contain text from any client.
 enum StandardOutput {
@@ -47,7 +47,7 @@ enum StandardOutput {
     private static func write(_ bytes: [UInt8], to descriptor: CInt) -> CInt? {
         var rest = bytes[...]
         while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+            let count = rest.withUnsafeBytes { RaftPlatform.write(descriptor, $0.baseAddress, $0.count) }
             if count < 0 {
                 if errno == EINTR { continue }
                 return errno

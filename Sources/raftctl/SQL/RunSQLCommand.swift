@@ -1,7 +1,7 @@
 import ArgumentParser
+import RaftPlatform
 
 #if SQLite
-import Glibc
 import RaftClient
 import RaftCore
 import RaftMembership

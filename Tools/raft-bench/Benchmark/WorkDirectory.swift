@@ -1,5 +1,5 @@
 import Foundation
-import Glibc
+import RaftPlatform
 import RaftProcesses
 
 /// The directory for the files of a benchmark.

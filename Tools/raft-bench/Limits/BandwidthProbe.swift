@@ -1,4 +1,3 @@
-import Glibc
 import RaftPlatform
 
 /// A measurement of how fast a disk stores a large file.
@@ -37,7 +36,9 @@ struct BandwidthProbe: Sendable {
         let start = MonotonicClock.nanoseconds()
         var written = 0
         while written < bytes {
-            guard Glibc.write(file, block.baseAddress, block.count) == block.count else { throw failure("write to") }
+            guard RaftPlatform.write(file, block.baseAddress, block.count) == block.count else {
+                throw failure("write to")
+            }
             written += block.count
         }
         guard fdatasync(file) == 0 else { throw failure("sync") }

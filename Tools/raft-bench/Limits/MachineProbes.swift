@@ -1,4 +1,3 @@
-import Glibc
 import RaftPlatform
 
 /// Measurements of basic operations of this host.

@@ -1,4 +1,3 @@
-import Glibc
 import RaftPlatform
 
 /// A measurement of the round trip between two threads over a stream socket.

@@ -1,5 +1,5 @@
 import Foundation
-import Glibc
+import RaftPlatform
 
 /// The work that a block device has completed, for all processes together.
 ///

@@ -1,5 +1,5 @@
 import Foundation
-import Glibc
+import RaftPlatform
 import RaftProcesses
 
 /// Functions that read the resource usage of processes from `/proc`.

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// The resources that were used during a measurement.
 struct Usage: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// The function that finds free TCP ports.
 enum LoopbackPort {

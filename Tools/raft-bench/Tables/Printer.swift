@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// The destination of results. Each is printed at once, also into a pipe.
 struct Printer: Sendable {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Glibc
+import RaftPlatform
 import RaftTracing
 
 /// The destination of a node's events.

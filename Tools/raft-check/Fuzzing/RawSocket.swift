@@ -1,5 +1,5 @@
-import Glibc
 import RaftNetwork
+import RaftPlatform
 
 /// A connection to a Unix socket that never blocks.
 final class RawSocket {
@@ -15,7 +15,7 @@ final class RawSocket {
 
     /// Sends bytes, and returns false if not all of them could be sent. The connection is then unusable.
     func send(_ bytes: [UInt8]) -> Bool {
-        bytes.isEmpty || Glibc.send(descriptor, bytes, bytes.count, CInt(MSG_NOSIGNAL)) == bytes.count
+        bytes.isEmpty || RaftPlatform.send(descriptor, bytes, bytes.count, CInt(MSG_NOSIGNAL)) == bytes.count
     }
 
     /// Reads and discards the received bytes. Returns false if the other side has closed the connection.

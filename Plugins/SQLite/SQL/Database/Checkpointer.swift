@@ -1,9 +1,14 @@
 #if SQLite
 import Dispatch
 import GRDBSQLite
-import Glibc
 import RaftCore
 import Synchronization
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 /// Keeps SQLite's write-ahead log short, without a long pause for writes.
 ///

@@ -1,6 +1,11 @@
 #if SQLite
 import GRDBSQLite
+
+#if canImport(Glibc)
 import Glibc
+#else
+import Darwin
+#endif
 
 /// The time, the chance and the counters that the statements of one command see. They are the same on every node.
 ///

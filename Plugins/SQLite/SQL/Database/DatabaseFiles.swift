@@ -1,6 +1,12 @@
 #if SQLite
-import Glibc
 import RaftCore
+import RaftFiles
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 /// The files of one database, locked against other nodes.
 ///
@@ -74,33 +80,22 @@ final class DatabaseFiles {
         }
     }
 
-    func syncFolder() throws { try Self.sync(folder) }
+    func syncFolder() throws { try File(opening: folder).sync() }
 
     /// Returns the size of a file in bytes; 0 if it does not exist.
     func size(of suffix: String) -> Int {
         var status = stat()
-        return stat(path + suffix, &status) == 0 ? status.st_size : 0
+        return stat(path + suffix, &status) == 0 ? Int(status.st_size) : 0
     }
 
     /// Returns the room on the disk for a database whose pages in use take `usedBytes`; nil if it is unknown.
     func measureDisk(usedBytes: Int) -> DiskSpace? {
-        var system = statvfs()
         var file = stat()
-        guard statvfs(path, &system) == 0, system.f_blocks > 0, stat(path, &file) == 0 else { return nil }
-        func bytes(_ blocks: some BinaryInteger) -> Int { Int(clamping: Int128(blocks) * Int128(system.f_frsize)) }
+        guard let disk = File.diskSpace(at: path), stat(path, &file) == 0 else { return nil }
         // Free pages that are holes are no room. A file system that compresses needs less than the size, too.
-        let free = max(0, min(file.st_size, file.st_blocks * 512) - usedBytes)
-        let unwritten = max(0, usedBytes - file.st_size)
-        return DiskSpace(
-            total: bytes(system.f_blocks), available: bytes(system.f_bavail), reusable: free - unwritten)
-    }
-
-    /// Syncs a folder, or a file that SQLite does not have open.
-    static func sync(_ path: String) throws {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw StorageError(cannot: "open", path) }
-        defer { close(file) }
-        guard fsync(file) == 0 else { throw StorageError(cannot: "sync", path) }
+        let free = max(0, min(Int(file.st_size), Int(file.st_blocks) * 512) - usedBytes)
+        let unwritten = max(0, usedBytes - Int(file.st_size))
+        return DiskSpace(total: disk.total, available: disk.available, reusable: free - unwritten)
     }
 
     /// Returns the URI that opens the file at `path`, whatever characters that has.
@@ -115,7 +110,7 @@ final class DatabaseFiles {
     }
 
     private func move(_ suffix: String, to other: String) throws {
-        guard rename(path + suffix, path + other) == 0 else { throw StorageError(cannot: "rename", path + suffix) }
+        try File.rename(path + suffix, to: path + other)
     }
 
     private static func resolve(_ path: String) -> String? {
@@ -130,7 +125,7 @@ final class DatabaseFiles {
             let folder = String(path[...end])
             guard access(folder, F_OK) != 0 else { continue }
             guard mkdir(folder, 0o700) == 0 || errno == EEXIST else { throw StorageError(cannot: "create", folder) }
-            try sync(folder + "..")
+            try File(opening: folder + "..").sync()
         }
     }
 }

@@ -1,16 +1,20 @@
 #if SQLite
 import GRDBSQLite
-import Glibc
 public import RaftCore
+import RaftFiles
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 extension ReplicatedDatabase {
     /// Returns whether a file begins like an SQLite database.
     public static func canImport(_ file: String) -> Bool {
-        let descriptor = Glibc.open(file, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return false }
-        defer { Glibc.close(descriptor) }
         var header = [UInt8](repeating: 0, count: 16)
-        return Glibc.read(descriptor, &header, 16) == 16 && header.elementsEqual("SQLite format 3\0".utf8)
+        let count = try? header.withUnsafeMutableBytes { try File(opening: file).read(into: $0, at: 0) }
+        return count == 16 && header.elementsEqual("SQLite format 3\0".utf8)
     }
 
     /// Checks an ordinary SQLite database, and returns a copy of it as a state. The file is not changed.
@@ -72,9 +76,7 @@ extension ReplicatedDatabase {
     }
 
     private static func copyPages(of source: RawConnection, to path: String) throws {
-        let file = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw StorageError(cannot: "create", path) }
-        Glibc.close(file)
+        _ = try File(creating: path)
         try withStorageErrors(at: path) {
             let target = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
             defer { target.close() }

@@ -1,4 +1,5 @@
 #if SQLite
+#if canImport(Glibc)
 import Glibc
 
 /// A stack of 1 GiB, on which SQLite works for clients. Only the pages that are used take memory.
@@ -72,4 +73,10 @@ final class DeepStack {
         )
     }()
 }
+#else
+/// The stack of the calling thread, because macOS has no supported way to switch stacks.
+final class DeepStack {
+    func run<Value>(_ body: () throws -> Value) throws -> Value { try body() }
+}
+#endif
 #endif

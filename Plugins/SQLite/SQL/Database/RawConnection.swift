@@ -1,13 +1,5 @@
 #if SQLite
 import GRDBSQLite
-import Glibc
-
-/// Returns a function of SQLite that Swift does not import; nil if the library lacks it.
-///
-/// Such a function is optional or variadic. Linux passes variadic integers and pointers like fixed arguments.
-func sqliteFunction<Function>(_ name: String, as type: Function.Type) -> Function? {
-    dlsym(nil, name).map { unsafeBitCast($0, to: type) }
-}
 
 /// A connection that a ``ReplicatedDatabase`` can use: a ``RawConnection``, or one that GRDB owns.
 @_spi(GRDBMachine)
@@ -114,8 +106,7 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
 
     /// Sets an option of `sqlite3_db_config`. If that changes it, SQLite compiles all statements again.
     func configure(_ option: Int32, isOn: Bool) {
-        typealias Configure = @convention(c) (OpaquePointer, Int32, Int32, UnsafeMutablePointer<Int32>?) -> Int32
-        _ = sqliteFunction("sqlite3_db_config", as: Configure.self)?(handle, option, isOn ? 1 : 0, nil)
+        callVariadic("sqlite3_db_config", fixed: (Int(bitPattern: handle), Int(option)), variadic: (isOn ? 1 : 0, 0))
     }
 
     /// Sets the pragmas that matter for every connection. Their defaults depend on how SQLite was built.
@@ -131,6 +122,10 @@ public final class RawConnection: DatabaseConnection, @unchecked Sendable {
             PRAGMA automatic_index = ON; PRAGMA reverse_unordered_selects = OFF; PRAGMA trusted_schema = ON;
             PRAGMA legacy_alter_table = OFF
             """)
+        #if canImport(Darwin)
+        // There, `fsync` leaves the data in the cache of the drive.
+        try execute("PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON")
+        #endif
     }
 
     /// Begins a read transaction on the last commit. `BEGIN` alone would wait for the first statement.

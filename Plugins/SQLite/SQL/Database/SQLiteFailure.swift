@@ -1,7 +1,12 @@
 #if SQLite
 import GRDBSQLite
-import Glibc
 import RaftCore
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 /// An error that SQLite has returned.
 @_spi(GRDBMachine)

@@ -1,7 +1,13 @@
 #if SQLite
 import GRDBSQLite
-import Glibc
 public import RaftCore
+import RaftFiles
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 /// The snapshot of a replicated SQLite database, as followers and backups get it.
 ///
@@ -37,11 +43,9 @@ public enum SQLiteSnapshot {
         from source: SnapshotSource, at path: String, clearsUnusedBytes: Bool = false,
         edit: (RawConnection) throws -> Void
     ) throws {
-        let file = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw StorageError(cannot: "create", path) }
-        defer { close(file) }
+        let file = try File(creating: path)
         do {
-            try copyPages(from: source, to: file, at: path)
+            try copyPages(from: source, to: file)
             var roots: [Int] = []
             try withStorageErrors(at: path) {
                 let connection = try RawConnection(DatabaseFiles.uri(of: path), isReadOnly: false)
@@ -54,15 +58,15 @@ public enum SQLiteSnapshot {
                     while try rows.step() { roots.append(Int(rows.integer(at: 0))) }
                 }
             }
-            if clearsUnusedBytes { try UnusedBytes.clear(in: file, at: path, roots: roots) }
-            guard fsync(file) == 0 else { throw StorageError(cannot: "sync", path) }
+            if clearsUnusedBytes { try UnusedBytes.clear(in: file, roots: roots) }
+            try file.sync()
         } catch {
             unlink(path)
             throw error
         }
     }
 
-    private static func copyPages(from source: SnapshotSource, to file: Int32, at path: String) throws {
+    private static func copyPages(from source: SnapshotSource, to file: File) throws {
         guard try source.read(4) == magic else {
             throw StorageError(.damaged, "the snapshot does not contain an SQLite database")
         }
@@ -75,10 +79,7 @@ public enum SQLiteSnapshot {
             throw StorageError(.damaged, "the snapshot has the impossible page size \(size)")
         }
         func write(_ page: Page, as number: Int) throws {
-            let result = pwrite(file, page.bytes, size, (number - 1) * size)
-            guard result == size else {
-                throw StorageError(cannot: "write", path, code: result < 0 ? errno : ENOSPC)
-            }
+            try page.bytes.withUnsafeBytes { try file.write($0, at: (number - 1) * size) }
         }
         var page = Page(bytes: [UInt8](repeating: 0, count: size))
         var first = page
@@ -90,9 +91,7 @@ public enum SQLiteSnapshot {
             }
             try page.bytes.withUnsafeMutableBytes { try source.read(into: $0) }
             if number == 1 { first = page } else { try write(page, as: number) }
-            if used.count % (bytesPerSync / size) == 0, fdatasync(file) != 0 {
-                throw StorageError(cannot: "sync", path)
-            }
+            if used.count % (bytesPerSync / size) == 0 { try file.sync(dataOnly: true) }
         }
         let missing = UsedPages.count(through: count, pageSize: size) - used.count
         guard used.contains(1), try first.number(at: 28) == count, try [0, first.number(at: 36)].contains(missing)

@@ -1,7 +1,12 @@
 #if SQLite
 import GRDBSQLite
-import Glibc
 import Synchronization
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 /// Puts the temporary files of a connection into the folder of its database.
 ///

@@ -1,14 +1,13 @@
 #if SQLite
-import Glibc
 import RaftCore
+import RaftFiles
 
 /// Overwrites with zeros all parts of a database file that hold no data. They may have deleted rows.
 ///
 /// `VACUUM` would do that too, but it needs the application's functions and collations, and room for another copy.
 /// <https://sqlite.org/fileformat2.html> describes the pages.
 struct UnusedBytes {
-    private let file: Int32
-    private let path: String
+    private let file: File
     private var pageSize = 512
     /// The bytes of a page without those that extensions reserve.
     private var usable = 512
@@ -17,8 +16,8 @@ struct UnusedBytes {
 
     /// Clears a file that no connection has open.
     /// - Parameter roots: The first page of each table and index.
-    static func clear(in file: Int32, at path: String, roots: [Int]) throws {
-        var bytes = UnusedBytes(file: file, path: path)
+    static func clear(in file: File, roots: [Int]) throws {
+        var bytes = UnusedBytes(file: file)
         var firstTrunk = 0
         var size = 0
         var reserved = 0
@@ -29,7 +28,7 @@ struct UnusedBytes {
         }
         bytes.pageSize = size == 1 ? 65536 : size
         bytes.usable = bytes.pageSize - reserved
-        bytes.remaining = lseek(file, 0, SEEK_END) / bytes.pageSize
+        bytes.remaining = try file.size() / bytes.pageSize
         try bytes.clearFreeList(from: firstTrunk)
         var pages = [1] + roots
         while let page = pages.popLast() { pages += try bytes.clearTreePage(page) }
@@ -111,14 +110,13 @@ struct UnusedBytes {
         remaining -= 1
         var page = Page(bytes: [UInt8](repeating: 0, count: pageSize))
         let offset = (number - 1) * pageSize
-        guard remaining >= 0, pread(file, &page.bytes, pageSize, offset) == pageSize else { throw Page.damaged }
+        guard remaining >= 0 else { throw Page.damaged }
+        let count = try? page.bytes.withUnsafeMutableBytes { try file.read(into: $0, at: offset) }
+        guard count == pageSize else { throw Page.damaged }
         let old = page.bytes
         try change(&page)
         guard page.bytes != old else { return }
-        let result = pwrite(file, page.bytes, pageSize, offset)
-        guard result == pageSize else {
-            throw StorageError(cannot: "write", path, code: result < 0 ? errno : ENOSPC)
-        }
+        try page.bytes.withUnsafeBytes { try file.write($0, at: offset) }
     }
 }
 

@@ -1,7 +1,12 @@
 #if SQLite
 import GRDBSQLite
-import Glibc
 import RaftCore
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 /// Makes the modifiers `localtime` and `utc` fail in the statements of clients, because hosts have different zones.
 ///
@@ -24,11 +29,12 @@ enum LocalTime {
 
     private static let installation: Void = {
         typealias Conversion = @convention(c) (UnsafePointer<time_t>?, UnsafeMutablePointer<tm>?) -> Int32
-        typealias Control = @convention(c) (Int32, Int32, Conversion) -> Int32
-        guard let control = sqliteFunction("sqlite3_test_control", as: Control.self) else { return }
-        _ = control(SQLITE_TESTCTRL_LOCALTIME_FAULT, 2) { time, result in
+        let convert: Conversion = { time, result in
             LocalTime.isRefused || localtime_r(time, result) == nil ? 1 : 0
         }
+        callVariadic(
+            "sqlite3_test_control", fixed: (Int(SQLITE_TESTCTRL_LOCALTIME_FAULT), nil),
+            variadic: (2, unsafeBitCast(convert, to: Int.self)))
     }()
 }
 #endif

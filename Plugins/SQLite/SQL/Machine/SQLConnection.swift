@@ -1,7 +1,12 @@
 #if SQLite
 import GRDBSQLite
-import Glibc
 import RaftCore
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
 
 /// A connection that runs the statements of clients, within the ``StatementRules`` and the ``Limits``.
 ///

@@ -1,5 +1,9 @@
 #if SQLite
+#if canImport(Glibc)
 import Glibc
+#else
+import Darwin
+#endif
 
 /// A command of the state machine `sql`: statements that are one transaction. If one fails, none has an effect.
 ///

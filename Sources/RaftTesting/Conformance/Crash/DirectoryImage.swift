@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// The files and directories in a directory, copied into memory.
 struct DirectoryImage: Hashable, Sendable {

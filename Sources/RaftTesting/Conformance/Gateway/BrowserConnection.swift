@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// A connection to a gateway that sends requests as a browser does.
 final class BrowserConnection {

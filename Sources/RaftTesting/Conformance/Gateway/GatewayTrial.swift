@@ -1,7 +1,7 @@
-import Glibc
 import Logging
 import RaftCore
 import RaftMembership
+import RaftPlatform
 import RaftTracing
 import ServiceLifecycle
 

@@ -1,6 +1,6 @@
-import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 extension StorageTrial {
     enum CrashKind {

@@ -1,6 +1,6 @@
-import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 extension StorageTrial {
     /// Changes single bits of the files, and checks that no other data is served.

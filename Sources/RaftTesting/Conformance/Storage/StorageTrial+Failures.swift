@@ -1,6 +1,6 @@
-import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 extension StorageTrial {
     /// Lets each system call of some commits fail, one at a time, with an error of the device.

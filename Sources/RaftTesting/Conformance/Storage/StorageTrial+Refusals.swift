@@ -1,6 +1,6 @@
-import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 extension StorageTrial {
     private typealias Samples = StorageSamples
@@ -87,12 +87,7 @@ extension StorageTrial {
 
     /// The paths of the files in the directory that this process has open.
     private var openFiles: [String] {
-        var buffer = [CChar](repeating: 0, count: 4096)
-        return ScratchDirectory.names(in: "/proc/self/fd").compactMap { number in
-            let length = readlink("/proc/self/fd/\(number)", &buffer, buffer.count)
-            guard length > 0 else { return nil }
-            let path = String(decoding: buffer[..<length].map { UInt8(bitPattern: $0) }, as: UTF8.self)
-            return path.hasPrefix(directory + "/") ? path : nil
-        }
+        ScratchDirectory.names(in: Platform.descriptorDirectory)
+            .compactMap { CInt($0).flatMap(Platform.path(of:)) }.filter { $0.hasPrefix(directory + "/") }
     }
 }

@@ -1,6 +1,6 @@
-import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// Crashes and failures while a snapshot is made.
 extension StorageTrial {

@@ -1,6 +1,6 @@
-import Glibc
 import RaftCore
 import RaftMembership
+import RaftPlatform
 
 /// One check of a storage: the storage in a directory of its own, and a model of what it must hold.
 final class StorageTrial {

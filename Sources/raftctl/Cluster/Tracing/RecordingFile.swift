@@ -1,4 +1,3 @@
-import Glibc
 import RaftFiles
 import RaftPlatform
 import RaftTracing

@@ -1,4 +1,4 @@
-import Glibc
+import RaftPlatform
 
 /// The processes that this process has started, directly or not. It must adopt orphans, or they would escape.
 enum Descendants {

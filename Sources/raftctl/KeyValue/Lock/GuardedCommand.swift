@@ -1,5 +1,4 @@
 import CRaftProcess
-import Glibc
 import RaftPlatform
 import Synchronization
 

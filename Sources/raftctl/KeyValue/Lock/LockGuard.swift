@@ -1,5 +1,4 @@
 import CRaftProcess
-import Glibc
 import RaftPlatform
 
 /// The process between `raftctl lock` and its command. It ends the command and all its descendants before the lease is
@@ -37,7 +36,7 @@ struct LockGuard {
         /// Sends the message, unless the other process has ended or reads nothing. Safe in a handler of signals.
         func send(to socket: CInt) {
             var words = (kind.rawValue, number)
-            _ = Glibc.send(socket, &words, 16, CInt(MSG_NOSIGNAL) | CInt(MSG_DONTWAIT))
+            _ = RaftPlatform.send(socket, &words, 16, CInt(MSG_NOSIGNAL) | CInt(MSG_DONTWAIT))
         }
 
         /// Returns the next message; nil if the other process has ended.

@@ -1,0 +1,61 @@
+public import RaftCore
+import RaftPlatform
+
+/// An open file of a storage or a state machine, with the same calls on Linux and macOS.
+///
+/// The file is closed when this object is released. Calls block as long as the disk does. Errors have the code `full`
+/// if the disk has no room, and otherwise `io`.
+public final class File: Sendable {
+    private let descriptor: StorageFile
+
+    /// Opens an existing file, or a directory to sync it.
+    public init(opening path: String, isWritable: Bool = false) throws(StorageError) {
+        descriptor = try StorageFile(path: path, flags: isWritable ? O_RDWR : O_RDONLY)
+    }
+
+    /// Creates a file that only this user can read and write. Throws if the path exists.
+    ///
+    /// The name is durable after a sync of its directory.
+    public init(creating path: String) throws(StorageError) {
+        let number = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard number >= 0 else { throw StorageError(system: errno, "create", path) }
+        descriptor = StorageFile(owning: number, path: path)
+    }
+
+    /// Returns the size in bytes.
+    public func size() throws(StorageError) -> Int { Int(try descriptor.size()) }
+
+    /// Reads until `buffer` is full or the file ends, and returns the number of bytes read.
+    public func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(StorageError) -> Int {
+        guard offset >= 0 else { throw StorageError(system: EINVAL, "read", descriptor.path) }
+        return try descriptor.read(into: buffer, at: UInt64(offset))
+    }
+
+    /// Writes all of `bytes`. After an error, a part of them may be in the file.
+    public func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(StorageError) {
+        guard offset >= 0 else { throw StorageError(system: EINVAL, "write", descriptor.path) }
+        try descriptor.write(bytes, at: UInt64(offset))
+    }
+
+    /// Makes the file durable, or the names in a directory: with `fsync` on Linux, and `F_FULLFSYNC` on macOS.
+    /// - Parameter dataOnly: Whether to leave out metadata that a read does not need, as `fdatasync` does.
+    /// - Throws: `StorageError` code `io`, also on a full disk. Do not try again: the system may have dropped the data.
+    public func sync(dataOnly: Bool = false) throws(StorageError) {
+        do {
+            if dataOnly { try descriptor.synchronizeData() } else { try descriptor.synchronize() }
+        } catch {
+            throw StorageError(.io, error.message)
+        }
+    }
+
+    /// Renames a file atomically, and replaces any file at `newPath`. That is durable after a sync of the directory.
+    public static func rename(_ path: String, to newPath: String) throws(StorageError) {
+        guard RaftPlatform.rename(path, newPath) == 0 else { throw StorageError(system: errno, "rename", path) }
+    }
+
+    /// Returns the size and the free space of the file system that holds `path`; nil if they are unknown.
+    public static func diskSpace(at path: String) -> DiskSpace? {
+        let space = DiskSpace(at: path)
+        return space.total == DiskSpace.unknownBytes ? nil : space
+    }
+}
