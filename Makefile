@@ -57,7 +57,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
 	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
-	check-page check-sqlite test-system trace-levels trace-cost budget bench lint docs release static install deb deps
+	check-page check-sqlite check-macos test-system trace-levels trace-cost budget bench lint docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -179,7 +179,7 @@ raft-check: switches ## More tests: build the simulator and the model checker
 # What must pass before a release, and need not run for each change. Each part also runs alone.
 release-check: ## Before a release: run sanitize-address, deb, docs and all of this group, as root
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite
+	check-packaging check-page check-sqlite check-macos
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
 check-static: static ## Before a release: the programs to install
@@ -215,6 +215,10 @@ check-sqlite: deps ## Before a release: migrations and upgrades under load
 # Opens the page for operators in Chromium while a real cluster fails in several ways. Saves pictures in .build/page.
 check-page: $(CHECKED) ## Before a release: the page for operators, in Chromium
 	@scripts/page/check.py .build/page
+
+# Needs no Mac, and so checks no availability and no other module.
+check-macos: ## Before a release: the types of RaftPlatform, with the headers of macOS
+	@scripts/check-macos.sh
 
 # The traits that no other build has: fewer levels of events, and no journald.
 check-traits: trace-levels ## Before a release: builds with fewer traits

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks that each module imports only its dependencies in Package.swift. The compiler does not check this reliably.
-Also checks the borders inside RaftCore and raftctl, and the number of products.
+Also checks the borders inside RaftCore and raftctl, the door to the operating system, and the number of products.
 
 Prints each forbidden import or name as FILE:LINE, and exits with 1 if there is one.
 """
@@ -12,10 +12,17 @@ import sys
 from pathlib import Path
 
 # The modules that all modules may import.
-SYSTEM = {"Swift", "Synchronization", "Glibc", "_Concurrency", "Builtin", "Dispatch"}
+SYSTEM = {"Swift", "Synchronization", "Glibc", "Darwin", "_Concurrency", "Builtin", "Dispatch"}
 # The modules that may import Foundation. Others do not, because it is large.
 FOUNDATION = {"RaftService", "RaftDaemon", "raftd", "raftctl", "raft-bench", "raft-check", "RaftProcesses", "RaftKeyValue",
               "RaftEtcd", "RaftGRDB", "RaftClient"}
+# The folders that are Linux by nature, and so may import Glibc.
+LINUX_BY_NATURE = {"RaftTracingJournald", "Systemd", "RaftCrashRecorder"}
+# The folders that need not compile on macOS.
+LINUX_ONLY = {"RaftDaemon", "raftd", "raftctl", "RaftCrashRecorder", "Etcd", "Tools"}
+# Names that macOS 15 lacks, or that mean less there. The list has those that are easy to use by mistake.
+NOT_PORTABLE = (r"\b(?:f(?:data)?sync(?=\()|posix_f(?:allocate|advise)|SOCK_(?:STREAM|DGRAM|NONBLOCK|CLOEXEC)|CLOCK_BOOTTIME"
+                r"|st_[amc]tim|InlineArray|FoundationEssentials(?!\)))\b")
 # Each product is a choice that a user has to understand. Add a new module to one of them.
 MOST_PRODUCTS = 19
 
@@ -47,9 +54,31 @@ def check_imports(target):
         refuse(folder, IMPORT, lambda m, _: m[1] not in allowed and f"{name} must not import {m[1]}: see Package.swift")
 
 
+def is_for_one_system(match):
+    """Returns whether a match is inside of `#if canImport(…)` or `#if os(…)`."""
+    conditions = []
+    for directive, condition in re.findall(r"^ *#(if|endif)\b(.*)", match.string[:match.start()], re.M):
+        conditions = conditions + [condition] if directive == "if" else conditions[:-1]
+    return any(re.search(r"\b(canImport|os)\(", condition) for condition in conditions)
+
+
+def check_door():
+    """Checks that only RaftPlatform imports the C library. Plugins cannot see that module, so they name both systems."""
+    libraries = {"Glibc", "Darwin"}
+    for folder in ["Sources", "Tools"]:
+        refuse(folder, IMPORT, lambda m, file: m[1] in libraries and not {"Systems", *LINUX_BY_NATURE} & set(file.parts)
+               and f"do not import {m[1]}: RaftPlatform exports it")
+    refuse("Plugins", IMPORT, lambda m, _: m[1] in libraries and not is_for_one_system(m)
+           and f"use File of RaftFiles, or put the import behind #if canImport({m[1]})")
+    for folder in ["Sources", "Plugins"]:
+        refuse(folder, NOT_PORTABLE, lambda m, file: not LINUX_ONLY & set(file.parts) and not is_for_one_system(m)
+               and f"{m[0]} differs or is missing on macOS: use Platform or File, or put it behind #if")
+
+
 def check_core():
     """Checks that RaftCore calls no C library, and that neither the engine nor the driver's parts look outwards."""
-    refuse("Sources/RaftCore", IMPORT, lambda m, _: m[1] in {"Glibc", "Dispatch"} and f"RaftCore must not import {m[1]}")
+    refuse("Sources/RaftCore", IMPORT, lambda m, _: m[1] in {"RaftPlatform", "Dispatch"}
+           and f"RaftCore must not import {m[1]}")
     refuse("Sources/RaftCore", r"^extension Driver\b",
            lambda _, file: file.parent.name != "Driver" and "only the folder Driver may extend Driver")
     for part in ["Calls", "Apply", "Snapshots", "Observation", "Host"]:
@@ -72,6 +101,7 @@ manifest = json.loads(subprocess.run(["swift", "package", "dump-package"], stdou
 for target in manifest["targets"]:
     if target["type"] != "test":
         check_imports(target)
+check_door()
 check_core()
 check_raftctl({target["name"] for target in manifest["targets"] if (target.get("path") or "").startswith("Plugins/")})
 if (count := len(manifest["products"])) > MOST_PRODUCTS:

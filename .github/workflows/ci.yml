@@ -1,4 +1,4 @@
-# All steps are in .ci/run, so that they run in the same way on your computer.
+# All steps for Linux are in .ci/run, so that they run in the same way on your computer.
 name: CI
 
 on:
@@ -32,3 +32,25 @@ jobs:
       # The checkout belongs to the user of the runner, and the container runs as root.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
+
+  # The libraries, as a user's package builds them. The daemon, the tools and the tests need Linux.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: brew install lmdb pkgconf
+      - name: Build the libraries
+        run: |
+          for target in RaftService RaftKeyValue RaftGRDB RaftSimulation RaftTracingJournald; do
+            swift build --traits default,SQLite,TLS --target "$target"
+          done
+      - name: Run the examples of the README twice, to see that they keep their state
+        run: |
+          run() { swift run --traits default,SQLite,TLS "$1"; }
+          run CounterExample
+          run CounterExample | grep -F 'total 10'
+          run NotesExample
+          run NotesExample | grep -F '["hello", "hello"]'
