@@ -160,7 +160,7 @@ package struct PackageTemplate: Sendable {
 
         ## Build and test
 
-        You need Linux, Swift 6.2 or later, and three packages of Debian:
+        You need Linux, Swift 6.3, and three packages of Debian:
         `apt-get install liblmdb-dev libsystemd-dev pkg-config`.
 
         ```sh
@@ -221,9 +221,9 @@ package struct PackageTemplate: Sendable {
 
         """
 
-    /// The address of swift-raft, and its version, as this program was built.
+    /// The address of swift-raft, as this program was built, and the branch to use until there is a release.
     package static let address = "https://github.com/swift-raft/swift-raft"
-    package static let version = "0.1.0"
+    package static let branch = "main"
 }
 
 /// The dependency of a new package on swift-raft.
@@ -237,7 +237,7 @@ private struct Dependency: Sendable {
     init(_ package: String) throws(DaemonError) {
         var path = package
         if package.contains("://") || package.hasPrefix("git@") {
-            declaration = ".package(url: \"\(package)\", from: \"\(PackageTemplate.version)\")"
+            declaration = ".package(url: \"\(package)\", branch: \"\(PackageTemplate.branch)\")"
         } else {
             path = URL(filePath: package).standardizedFileURL.path
             guard FileManager.default.fileExists(atPath: "\(path)/Package.swift") else {
