@@ -55,8 +55,11 @@ package struct JSONTranslator: Sendable {
         guard let type = Value.self as? any Decodable.Type else {
             throw CommandRefused("\(expectation) of type \(Value.self), which is not Codable and has no JSON")
         }
+        func read<Decoded: Decodable>(_: Decoded.Type) throws -> Any {
+            try JSONDecoder().decode(ReadableJSON<Decoded>.self, from: Data(json)).value
+        }
         do {
-            if let value = try JSONDecoder().decode(type, from: Data(json)) as? Value { return value }
+            if let value = try read(type) as? Value { return value }
             throw CommandRefused("\(expectation) of type \(Value.self)")
         } catch let error as DecodingError {
             throw CommandRefused("\(expectation) of type \(Value.self) as JSON: \(reason(of: error))")
@@ -95,6 +98,7 @@ package struct JSONTranslator: Sendable {
         }
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        return Array(try encoder.encode(value))
+        func write(_ value: some Encodable) throws -> Data { try encoder.encode(ReadableJSON(value)) }
+        return Array(try write(value))
     }
 }
