@@ -64,6 +64,14 @@ struct ClientConnectionTests {
         }
     }
 
+    @Test("An HTTP port is called that", arguments: ["HTTP/1.1 400 Bad Request\r\n\r\n", "\0\0\0\u{4}\0\0\0\0\0"])
+    func httpPort(answer: String) throws {
+        let harness = try Harness()
+        try harness.receive { $0.writeString(answer) }
+        #expect(harness.failure?.code == .protocolBroken)
+        #expect(harness.failure?.message.hasPrefix("unix:@test is an HTTP port") == true)
+    }
+
     @Test("Requests of one tick are sent in one write, and answers are matched to calls in any order")
     func pipelining() throws {
         let harness = try Harness()

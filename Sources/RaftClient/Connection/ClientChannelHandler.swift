@@ -170,6 +170,12 @@ final class ClientChannelHandler: ChannelInboundHandler {
                 if case .ended = phase { return }
             }
         } catch {
+            if case .greeting = phase, decoder.holdsHTTP {
+                return fail(
+                    .protocolBroken,
+                    "\(address) is an HTTP port, such as that of the page or of a gateway: use an address from the "
+                        + "node's clients.listen")
+            }
             let reason =
                 decoder.holdsTLS
                 ? "expects TLS: give this client a certificate (raftctl: --certificate, --key, --authorities)"

@@ -58,6 +58,12 @@ package struct ClientFrameDecoder {
         return (head[0] == 0x15 || head[0] == 0x16) && head[1] == 3 && (1...4).contains(head[2])
     }
 
+    /// Whether the received bytes begin with a response of HTTP/1, or with the frame SETTINGS of HTTP/2.
+    var holdsHTTP: Bool {
+        guard let head = buffer.getBytes(at: buffer.readerIndex, length: 4) else { return false }
+        return head.elementsEqual("HTTP".utf8) || head[0] == 0 && head[1] == 0 && head[2] % 6 == 0 && head[3] == 4
+    }
+
     /// Returns the next message from a client, or nil if there is no complete frame.
     /// - Throws: `Goodbye` if the stream cannot be decoded any further.
     package mutating func nextFromClient() throws(Goodbye) -> ClientMessage? {
