@@ -16,7 +16,9 @@ extension RaftModule {
                 summary: "The time without events after which a watch with progress_notify is told the revision"),
         ]
         #if Etcd
-        return .gateway("etcd", settings: settings, machine: KeyValueMachine.self) { context, node in
+        return .gateway(
+            "etcd", settings: settings, machine: KeyValueMachine.self, developmentPort: 2379
+        ) { context, node in
             var options = EtcdGateway.Options()
             options.maximumRequestBytes = try context.bytes("maximumRequestBytes")
             options.progressInterval = try context.duration("progressInterval")

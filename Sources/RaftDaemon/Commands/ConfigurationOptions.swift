@@ -7,6 +7,13 @@ struct ConfigurationOptions: ParsableArguments {
     @Option(name: .long, help: ArgumentHelp("The configuration file, in YAML.", valueName: "file"))
     var config: String
 
+    @OptionGroup var overrides: OverrideOptions
+
+    var file: ConfigurationFile { ConfigurationFile(path: config, settings: overrides.settings) }
+}
+
+/// The option `--set`.
+struct OverrideOptions: ParsableArguments {
     @Option(
         name: .customLong("set"), parsing: .unconditionalSingleValue,
         help: ArgumentHelp(
@@ -14,8 +21,6 @@ struct ConfigurationOptions: ParsableArguments {
             valueName: "key=value")
     )
     var settings: [String] = []
-
-    var file: ConfigurationFile { ConfigurationFile(path: config, settings: settings) }
 }
 
 /// A configuration file and the settings that override it. They are read at startup and again at each reload.

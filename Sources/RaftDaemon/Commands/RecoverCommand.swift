@@ -53,7 +53,7 @@ struct RecoverCommand: DaemonCommand {
         guard !survivor.isEmpty else { throw ValidationError("name every survivor with --survivor ID") }
         for (position, one) in survivor.enumerated()
         where survivor[..<position].contains(where: { $0.survivor.id == one.survivor.id }) {
-            throw ValidationError("survivor \(one.survivor.id) is named twice")
+            throw ValidationError("survivor \(one.survivor.id) is named twice: name it once")
         }
     }
 

@@ -8,8 +8,7 @@ struct RestoreCommand: DaemonCommand {
         discussion: """
             Use this if a cluster is lost, or to copy one. The node becomes the only voter of a new cluster. Then \
             start it. Other nodes join with empty directories, through raftctl member add. The backup is verified \
-            first. A directory with data is not changed. To restore a backup into a running cluster, use raftctl \
-            restore.
+            first. A directory with data is not changed.
 
             Exit codes: 0 done; 1 not possible; 64 usage; 65 the node's mark shows that it had data before.
             """)

@@ -1,4 +1,5 @@
 import ArgumentParser
+import RaftPlatform
 
 /// The command line of a daemon.
 struct RootCommand<Program: Daemon>: ParsableCommand {
@@ -16,6 +17,15 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
             ])
     }
 
+    /// Returns one line with the mistake that the parser has found in `arguments`, and its correction.
+    static func advice(for error: any Error, arguments: [String]) -> String {
+        let commands = configuration.subcommands.map { UsageAdvice.Command(name: $0._commandName) }
+        let advice = UsageAdvice(
+            for: UsageAdvice.Command(name: Program.name, subcommands: commands), help: helpMessage(),
+            forms: ["id[=directory]": "the number of a node, such as 2, or with its data, such as 2=/mnt/copy"])
+        return advice.line(for: message(for: error), arguments: arguments)
+    }
+
     /// Runs the command that the process was started with. A failure ends the process with one line and its exit code.
     static func runProcess() async {
         let command: any DaemonCommand
@@ -25,7 +35,11 @@ struct RootCommand<Program: Daemon>: ParsableCommand {
             guard let daemonCommand = parsed as? any DaemonCommand else { return try parsed.run() }
             command = daemonCommand
         } catch {
-            exit(withError: error)
+            // The parser also throws to print help and the version.
+            guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
+            let line = advice(for: error, arguments: Array(CommandLine.arguments.dropFirst()))
+            report(DaemonError(.usage, line), by: Program.name)
+            exit(withError: ExitStatus.usage)
         }
         do {
             let registry = try ModuleRegistry(

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Logging
+import RaftCore
 import RaftPlatform
 import ServiceLifecycle
 import UnixSignals
@@ -14,7 +15,24 @@ struct RunCommand: DaemonCommand {
             + "data is missing, outdated or a copy and no other member can help, 70 if the node stopped after an error."
     )
 
-    @OptionGroup var options: ConfigurationOptions
+    @Option(name: .long, help: ArgumentHelp("The configuration file, in YAML.", valueName: "file"))
+    var config: String?
+
+    @Flag(
+        name: .customLong("dev"),
+        help: """
+            Run one node for development, without a file. Its gateways and its page listen on loopback, raftctl finds \
+            it without options, and its data is deleted at the end.
+            """)
+    var isDevelopment = false
+
+    @OptionGroup var overrides: OverrideOptions
+
+    func validate() throws {
+        guard isDevelopment == (config == nil) else {
+            throw ValidationError("use either --config FILE, or --dev for one node without a file")
+        }
+    }
 
     func run(in registry: ModuleRegistry) async throws {
         // A client that disconnects during an answer must not end the process.
@@ -25,20 +43,38 @@ struct RunCommand: DaemonCommand {
         signal(SIGHUP, SIG_IGN)
         signal(SIGUSR1, SIG_IGN)
         raiseDescriptorLimit()
-        let file = options.file
+        if let config {
+            let file = ConfigurationFile(path: config, settings: overrides.settings)
+            return try await run(try file.load(registry), in: registry, reloading: file)
+        }
+        let setup = try DevelopmentSetup(registry)
+        defer { try? setup.removeFiles() }
+        let (configuration, greeting) = try await setup.configure(
+            settings: overrides.settings, environment: ProcessInfo.processInfo.environment)
+        try await run(configuration, in: registry, reloading: nil, greeting: greeting)
+    }
+
+    /// - Parameters:
+    ///   - file: The file that SIGHUP reads again. Without one SIGHUP stops the node, so it ends with its terminal.
+    ///   - greeting: The text to print as soon as there is a leader.
+    private func run(
+        _ configuration: NodeConfiguration, in registry: ModuleRegistry, reloading file: ConfigurationFile?,
+        greeting: String? = nil
+    ) async throws {
         let service = ServiceEnvironment(variables: ProcessInfo.processInfo.environment)
-        let node = try await DaemonNode.start(
-            configuration: try file.load(registry), registry: registry, service: service)
+        let node = try await DaemonNode.start(configuration: configuration, registry: registry, service: service)
+        var services = node.services
+        if let file { services.append(.init(service: Reloading(node: node) { try file.load(registry) })) }
+        async let _ = Self.greet(with: greeting, node)
         // The node records its own startup and shutdown, so the log of the group is not needed.
         let logger = Logger(label: registry.daemon, factory: { _ in SwiftLogNoOpLogHandler() })
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
-                services: node.services + [
-                    .init(service: Reloading(node: node) { try file.load(registry) }),
+                services: services + [
                     .init(service: TraceLevelSignal(node: node)),
                     .init(service: MemoryTrimming()),
                 ],
-                gracefulShutdownSignals: [.sigterm, .sigint], logger: logger))
+                gracefulShutdownSignals: [.sigterm, .sigint] + (file == nil ? [.sighup] : []), logger: logger))
         do {
             try await group.run()
         } catch {
@@ -46,6 +82,11 @@ struct RunCommand: DaemonCommand {
             // Also for amnesia: the node has begun a new incarnation, and the cluster accepts it after a restart.
             throw ExitStatus.stoppedItself
         }
+    }
+
+    private static func greet(with text: String?, _ node: DaemonNode) async {
+        guard let text, (try? await node.raft.waitForLeader()) != nil else { return }
+        printText(text)
     }
 
     /// Raises the limit of open files and connections to the greatest value that needs no special rights.

@@ -118,16 +118,17 @@ public struct RaftModule: Sendable {
     /// - Parameters:
     ///   - machine: The type of the state machine that the gateway serves. The configuration must choose such a state
     ///     machine.
+    ///   - developmentPort: The port on loopback that `run --dev` gives the gateway, if it is free.
     ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
     ///     settings are read, also by the command `check`.
     ///   - make: Returns the gateway. Its second argument is the daemon's node.
     public static func gateway<Machine: StateMachine>(
-        _ name: String, settings: [SettingKey] = [], machine: Machine.Type,
+        _ name: String, settings: [SettingKey] = [], machine: Machine.Type, developmentPort: UInt16 = 7300,
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
         make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Gateway
     ) -> RaftModule {
         let module = GatewayModule(
-            machine: machine, check: { try check($0.scoped(to: .gateway, name)) },
+            machine: machine, developmentPort: developmentPort, check: { try check($0.scoped(to: .gateway, name)) },
             make: .gateway { try make($0, $1.node(machine)) })
         return RaftModule(name, settings: ConfiguredGateway.keys + settings, body: .gateway(module))
     }
@@ -144,7 +145,7 @@ public struct RaftModule: Sendable {
         make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Service
     ) -> RaftModule {
         let module = GatewayModule(
-            machine: machine, check: { _ in },
+            machine: machine, developmentPort: nil, check: { _ in },
             make: .service { try make($0, $1.node(machine)) })
         return RaftModule(name, settings: settings, body: .gateway(module))
     }
@@ -192,6 +193,8 @@ struct GatewayModule: Sendable {
     }
 
     let machine: any StateMachine.Type
+    /// The port for `run --dev`; nil if the gateway opens its own sockets.
+    let developmentPort: UInt16?
     let check: @Sendable (ModuleContext) throws -> Void
     let make: Make
 }

@@ -8,6 +8,8 @@ package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
     case environment(String)
     /// The option `--set` with this text.
     case commandLine(String)
+    /// The option `--dev`.
+    case development
 
     package var description: String {
         switch self {
@@ -15,6 +17,7 @@ package enum ConfigurationOrigin: Hashable, Sendable, CustomStringConvertible {
         case .file(let path, let line, let column): "\(path):\(line):\(column)"
         case .environment(let name): "environment variable \(name)"
         case .commandLine(let text): "--set \(text)"
+        case .development: "--dev"
         }
     }
 }

@@ -33,9 +33,12 @@ struct ConfigurationSource: Sendable {
     }
 
     /// Reads the options `--set KEY=VALUE`. If a key occurs more than once, the last value applies.
-    init(settings: [String], _ table: ConfigurationTable) throws(ConfigurationError) {
+    /// - Parameter origin: The origin of all values, if it is not `--set`.
+    init(
+        settings: [String], _ table: ConfigurationTable, origin: ConfigurationOrigin? = nil
+    ) throws(ConfigurationError) {
         for setting in settings {
-            let origin = ConfigurationOrigin.commandLine(setting)
+            let origin = origin ?? .commandLine(setting)
             guard let equals = setting.firstIndex(of: "="), equals != setting.startIndex else {
                 throw ConfigurationError(
                     at: origin, "does not have the form KEY=VALUE, as in --set raft.heartbeat=50ms")

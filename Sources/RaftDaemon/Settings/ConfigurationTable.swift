@@ -1,3 +1,5 @@
+import RaftPlatform
+
 /// All keys that a configuration file may contain: those of the node and those of its modules. Validation, `raftd
 /// check` and the documentation use this table.
 package struct ConfigurationTable: Sendable {

@@ -103,11 +103,12 @@ extension NodeConfiguration {
     ///   - settings: Texts of the form `KEY=VALUE`, which have the highest priority.
     ///   - environment: The environment variables of the process. Those that begin with the daemon's name have priority
     ///     over the file. All others are ignored.
+    ///   - development: The settings of `--dev`, as `KEY=VALUE`. They have priority only over the defaults.
     ///   - registry: The modules and their keys.
     /// - Throws: `ConfigurationError` for the first mistake.
     package init(
         yaml: String?, path: String, settings: [String] = [], environment: [String: String] = [:],
-        registry: ModuleRegistry
+        development: [String] = [], registry: ModuleRegistry
     ) throws(ConfigurationError) {
         let table = registry.table
         var sources = [
@@ -115,6 +116,7 @@ extension NodeConfiguration {
             try ConfigurationSource(environment: environment, table),
         ]
         if let yaml { sources.append(try ConfigurationSource(yaml: yaml, path: path, table)) }
+        sources.append(try ConfigurationSource(settings: development, table, origin: .development))
         sources.append(ConfigurationSource(standardsOf: table))
         let folder = ConfigurationFolder(of: path)
         for position in sources.indices { try sources[position].resolvePaths(from: folder, table) }

@@ -1,7 +1,7 @@
 /// Finds the correct name for a misspelled one.
-enum Suggestion {
+package enum Suggestion {
     /// Returns the candidate that is most similar to `name`; nil if none is similar.
-    static func nearest(to name: String, among candidates: [String]) -> String? {
+    package static func nearest(to name: String, among candidates: [String]) -> String? {
         // A long name may have more mistakes than a short one.
         let limit = max(2, name.count / 4)
         var best: (candidate: String, distance: Int)?

@@ -1,0 +1,52 @@
+import FoundationEssentials
+import RaftKeyValue
+import RaftPlatform
+import Testing
+
+@testable import RaftDaemon
+
+@Suite("The setup of run --dev", .timeLimit(.minutes(1)))
+struct DevelopmentSetupTests {
+    @Test("Each gateway that can run gets its own port on loopback, and --set has priority")
+    func gateways() async throws {
+        let registry = try builtins(
+            .gateway("one", machine: KeyValueMachine.self) { _, _ in throw CancellationError() },
+            .gateway("two", machine: KeyValueMachine.self) { _, _ in throw CancellationError() },
+            .gateway("other", machine: Shelf.self) { _, _ in throw CancellationError() },
+            .gateway(
+                "absent", machine: KeyValueMachine.self, check: { throw $0.error("listen", "needs a trait") },
+                make: { _, _ in throw CancellationError() }))
+        try await withTemporaryDirectory { directory in
+            let setup = try DevelopmentSetup(registry, in: DevelopmentFolder(in: directory))
+            let (configuration, greeting) = try await setup.configure(
+                settings: ["gateways.two.maximumConnections=5", "node.data=/kept"], environment: [:])
+            #expect(configuration.gateways == ["one", "two"] && configuration.dataDirectory == "/kept")
+            let addresses = configuration.listeningGateways.flatMap(\.listen) + configuration.metricsListen
+            #expect(Set(addresses).count == 3)
+            for address in addresses {
+                #expect(address.hasPrefix("tcp:127.0.0.1:") && greeting.contains(address.dropFirst(4)))
+            }
+            #expect(greeting.contains("needs a trait") && !greeting.contains("deleted"))
+            await #expect(throws: ConfigurationError.self) {
+                try await setup.configure(settings: ["gateways.absent.maximumConnections=5"], environment: [:])
+            }
+        }
+    }
+
+    @Test("A link, or a folder that is open to other users, is neither used nor emptied", arguments: [true, false])
+    func foreignFolder(isLink: Bool) async throws {
+        try await withTemporaryDirectory { directory in
+            let folder = DevelopmentFolder(in: directory)
+            let files = FileManager.default
+            if isLink {
+                try files.createSymbolicLink(atPath: folder.path, withDestinationPath: directory)
+            } else {
+                try files.createDirectory(atPath: folder.path, withIntermediateDirectories: false)
+                try files.setAttributes([.posixPermissions: UInt(0o777)], ofItemAtPath: folder.path)
+            }
+            try Data().write(to: URL(filePath: folder.clientSocket))
+            #expect(throws: DaemonError.self) { try DevelopmentSetup(builtins(), in: folder) }
+            #expect(!folder.hasNode && files.fileExists(atPath: folder.clientSocket))
+        }
+    }
+}
