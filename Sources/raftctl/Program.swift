@@ -29,8 +29,8 @@ enum Program {
             CommandTrace.end("\(error)")
             // The parser also throws to print help and the version, which go to standard output.
             guard Raftctl.exitCode(for: error) == .validationFailure else { Raftctl.exit(withError: error) }
-            let message = Raftctl.message(for: error).prefix { !$0.isNewline }
-            StandardOutput.writeError("raftctl: \(message): see raftctl --help\n")
+            let message = Raftctl.advice(for: error, arguments: Array(CommandLine.arguments.dropFirst()))
+            StandardOutput.writeError("raftctl: \(message)\n")
             exit(ExitStatus.usage.rawValue)
         }
     }

@@ -29,7 +29,7 @@ extension RealProcesses {
         @Test("Prefixes, past revisions, pages and compaction")
         func ranges() async throws {
             let cluster = try await ProcessCluster.started(size: 1)
-            #expect(try await cluster.json(of: "put a/1 x")["revision"] as? Int == 2)
+            #expect(try await cluster.output(of: "put a/1 x") == "2\n")
             try await cluster.output(of: "txn put a/1 y put a/2 z put b w")
             #expect(try await cluster.output(of: "get a/1 --revision 2") == "x")
             #expect(try await cluster.output(of: "get a/ --prefix") == "a/1\ty\na/2\tz\n")

@@ -15,7 +15,10 @@ enum ArgumentCheck {
             hasEnded = hasEnded || text == "--"
             if hasEnded { continue }
             if text.hasPrefix("-"), !text.hasPrefix("--"), text != "-", text != "-h" {
-                throw Failure(.usage, "there is no option \(text): write -- before values that begin with -")
+                throw Failure(
+                    .usage,
+                    "there is no option \(text): options have long names, such as --output; write -- before "
+                        + "values that begin with -")
             }
         }
     }

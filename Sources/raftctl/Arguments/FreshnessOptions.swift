@@ -11,7 +11,7 @@ struct FreshnessOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "With stale: the maximum age of the data, such as 500ms or 2s. (default: any age)",
-            valueName: "duration"))
+            valueName: "time"))
     var atMost: TimeArgument?
 
     func validate() throws {

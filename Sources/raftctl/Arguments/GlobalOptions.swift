@@ -14,7 +14,7 @@ struct GlobalOptions: ParsableArguments {
         name: .long,
         help: ArgumentHelp(
             "The client address of a member, such as unix:/run/raftd/1.client.sock. May be repeated. (default: the "
-                + "addresses in RAFTCTL_ENDPOINTS, separated by commas)",
+                + "addresses in RAFTCTL_ENDPOINTS, separated by commas, or else the node of raftd run --dev)",
             valueName: "address"))
     var endpoint: [String] = []
 
@@ -90,17 +90,29 @@ struct GlobalOptions: ParsableArguments {
     /// - Throws: `Failure` with the exit code for usage if there are none or one is not a valid address.
     func endpoints() throws(Failure) -> [RaftAddress] {
         var texts = endpoint
-        if texts.isEmpty, let variable = getenv("RAFTCTL_ENDPOINTS") {
+        let variable = getenv("RAFTCTL_ENDPOINTS")
+        if texts.isEmpty, let variable {
             texts = String(cString: variable).split(separator: ",").map {
                 String($0.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed())
             }
         }
+        let development = DevelopmentFolder()
+        // A variable that is set but empty is a mistake in a script, which was meant for another cluster.
+        if texts.isEmpty, variable == nil, development.hasNode { texts = ["unix:" + development.clientSocket] }
         guard !texts.isEmpty else {
             throw Failure(
-                .usage, "no endpoint: set a member's client address with --endpoint or in RAFTCTL_ENDPOINTS")
+                .usage,
+                "no endpoint: set a member's client address with --endpoint or in RAFTCTL_ENDPOINTS, or start a "
+                    + "node with raftd run --dev")
         }
         var addresses: [RaftAddress] = []
         for text in texts {
+            guard !text.hasPrefix("http://"), !text.hasPrefix("https://") else {
+                throw Failure(
+                    .usage,
+                    "\(text) is an HTTP address, and raftctl does not speak HTTP: use an address from the node's "
+                        + "clients.listen, as unix:PATH or tcp:HOST:PORT")
+            }
             do throws(TransportError) {
                 let address = try RaftAddress(text)
                 if !addresses.contains(address) { addresses.append(address) }

@@ -16,7 +16,8 @@ struct BackupCommand: AsyncParsableCommand {
             file.
 
             A snapshot of a large state takes long. So the default of --timeout is a minute.
-            """)
+            """,
+        example: "raftctl backup monday.backup")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -35,7 +36,7 @@ struct BackupCommand: AsyncParsableCommand {
     var stale = false
 
     func validate() throws {
-        if verify, force || stale { throw ValidationError("--verify cannot be combined with --force or --stale") }
+        if verify, force || stale { throw ValidationError("--verify only reads: leave out --force and --stale") }
         if verify, isStream { throw ValidationError("--verify cannot read standard input: name a file") }
     }
 

@@ -7,7 +7,8 @@ import RaftMembership
 struct BootstrapCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bootstrap", abstract: "Forms a cluster from exactly these members; prints its identity.",
-        discussion: "All members must run, and none may have belonged to a cluster before.")
+        discussion: "All members must run, and none may have belonged to a cluster before.",
+        example: "raftctl bootstrap --member 1=unix:/run/raftd/1.sock")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -22,7 +23,7 @@ struct BootstrapCommand: AsyncParsableCommand {
     func validate() throws {
         guard !member.isEmpty else { throw ValidationError("name every member with --member ID=ADDRESS") }
         for (position, one) in member.enumerated() where member[..<position].contains(where: { $0.id == one.id }) {
-            throw ValidationError("member \(one.id) is named twice")
+            throw ValidationError("member \(one.id) is named twice: give each member its own id")
         }
     }
 

@@ -8,8 +8,10 @@ struct ProposeCommand: AsyncParsableCommand {
         commandName: "propose", abstract: "Applies a command to the state machine, and prints its output.",
         discussion: """
             Works with any state machine. The command and the output are JSON, such as 5 or {"add":{"amount":5}}. If \
-            the command is wrong, the error shows what the state machine expects.
-            """)
+            the command is wrong, the error shows what the state machine expects. Write a date as \
+            "2030-01-31T12:00:00Z", and a duration as "4s".
+            """,
+        example: #"raftctl propose '{"add":{"amount":5}}'"#)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -38,7 +40,8 @@ struct ProposeCommand: AsyncParsableCommand {
 struct QueryCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "query", abstract: "Sends a query to the state machine, and prints the answer.",
-        discussion: "Works with any state machine. The query and the answer are JSON, as for propose.")
+        discussion: "Works with any state machine. The query and the answer are JSON, as for propose.",
+        example: #"raftctl query '{"total":{}}'"#)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -111,7 +111,8 @@ struct VoterArgument: ExpressibleByArgument {
 struct MemberAddCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Adds a node, which must run and must not belong to a cluster.",
-        discussion: "The node becomes a voter as soon as it has caught up.")
+        discussion: "The node becomes a voter as soon as it has caught up.",
+        example: "raftctl member add 4=tcp:10.0.0.4:7101")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var expectation: ExpectationOptions
@@ -126,7 +127,7 @@ struct MemberAddCommand: AsyncParsableCommand {
     var witness = false
 
     func validate() throws {
-        guard !(learner && witness) else { throw ValidationError("--learner and --witness cannot be combined") }
+        guard !(learner && witness) else { throw ValidationError("use --learner or --witness, not both") }
     }
 
     func run() async throws {
@@ -140,7 +141,8 @@ struct MemberAddCommand: AsyncParsableCommand {
 /// The command `raftctl member promote`.
 struct MemberPromoteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "promote", abstract: "Makes a learner a voter, as soon as it has caught up.")
+        commandName: "promote", abstract: "Makes a learner a voter, as soon as it has caught up.",
+        example: "raftctl member promote 4")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var expectation: ExpectationOptions
@@ -154,7 +156,8 @@ struct MemberPromoteCommand: AsyncParsableCommand {
 /// The command `raftctl member demote`.
 struct MemberDemoteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "demote", abstract: "Makes a voter a learner.")
+        commandName: "demote", abstract: "Makes a voter a learner.",
+        example: "raftctl member demote 4")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var expectation: ExpectationOptions
@@ -167,7 +170,8 @@ struct MemberDemoteCommand: AsyncParsableCommand {
 struct MemberRemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Removes a member.",
-        discussion: "The member may be down. A leader hands over before it is removed. Stop the node afterwards.")
+        discussion: "The member may be down. A leader hands over before it is removed. Stop the node afterwards.",
+        example: "raftctl member remove 4")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var expectation: ExpectationOptions
@@ -184,7 +188,8 @@ struct MemberChangeCommand: AsyncParsableCommand {
             Voters that are not named are removed. Learners stay. Name a new node with its address. It catches up \
             before anything else changes. The change is refused if the membership changes after the command has \
             started, or differs from --expect.
-            """)
+            """,
+        example: "raftctl member change 1 2 4=tcp:10.0.0.4:7101")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var expectation: ExpectationOptions
@@ -207,7 +212,8 @@ struct MemberChangeCommand: AsyncParsableCommand {
 struct MemberAddressCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "address", abstract: "Changes the address of a member. It keeps its role.",
-        discussion: "Start the member at the new address first, because the leader checks it.")
+        discussion: "Start the member at the new address first, because the leader checks it.",
+        example: "raftctl member address 3=tcp:10.0.0.9:7101")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup var expectation: ExpectationOptions
@@ -228,7 +234,8 @@ struct TransferLeaderCommand: AsyncParsableCommand {
         discussion: """
             Without an id, the voter with the highest priority among those that are up to date is chosen. The new \
             leader stays even if another voter has a higher priority. If the handover fails, the leader stays.
-            """)
+            """,
+        example: "raftctl transfer-leader 2")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @Argument(help: "The new leader.") var id: NodeArgument?
@@ -254,7 +261,8 @@ struct RaiseVersionCommand: AsyncParsableCommand {
         discussion: """
             With raft.holdVersion, a cluster keeps its version until this command. Afterwards new commands are \
             accepted, and no node can go back to the former release.
-            """)
+            """,
+        example: "raftctl raise-version")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -14,7 +14,8 @@ struct MemberCommand: AsyncParsableCommand {
         subcommands: [
             MemberListCommand.self, MemberAddCommand.self, MemberPromoteCommand.self, MemberDemoteCommand.self,
             MemberRemoveCommand.self, MemberChangeCommand.self, MemberAddressCommand.self,
-        ])
+        ],
+        example: "raftctl member list")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 }
@@ -26,7 +27,8 @@ struct MemberListCommand: AsyncParsableCommand {
         discussion: """
             The list comes from the leader. If there is none, or with --no-follow, it comes from the node that was \
             asked. The last line shows the log entry of this membership, for the option --expect.
-            """)
+            """,
+        example: "raftctl member list")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

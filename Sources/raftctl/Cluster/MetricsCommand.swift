@@ -6,7 +6,8 @@ import RaftCore
 struct MetricsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "metrics", abstract: "Prints the metrics of one node, in the text format of Prometheus.",
-        discussion: "The metrics come from the first endpoint. With --output json, the text is in one JSON object.")
+        discussion: "The metrics come from the first endpoint. With --output json, the text is in one JSON object.",
+        example: "raftctl metrics --endpoint unix:/run/raftd/2.client.sock")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -11,7 +11,8 @@ struct SnapshotCommand: AsyncParsableCommand {
         discussion: """
             The leader does this, or with --no-follow, the node that was asked. The log keeps raft.snapshotRetained \
             entries.
-            """)
+            """,
+        example: "raftctl snapshot --timeout 5m")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -26,7 +27,8 @@ struct CompactCommand: AsyncParsableCommand {
             The leader does this, or with --no-follow, the node that was asked. It takes a snapshot if the last one is \
             not up to date. Entries that connected followers still need stay in the log. For the history of keys, \
             use raftctl store compact.
-            """)
+            """,
+        example: "raftctl compact")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

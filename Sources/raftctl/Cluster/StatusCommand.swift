@@ -17,7 +17,8 @@ struct StatusCommand: AsyncParsableCommand {
 
             With --output json, the command prints one object: for a single endpoint, the status of that node; \
             otherwise that of the leader, or of the first node that answers. Its member `health` has the diagnosis.
-            """)
+            """,
+        example: "raftctl status --watch")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -10,9 +10,8 @@ struct SwitchLibraryCommand: AsyncParsableCommand {
             Run it before you upgrade any member. The cluster then refuses commands, and answers reads. Commands \
             resume as soon as you have restarted one voter with the new library. The other members then halt, and \
             answer only stale reads until you have upgraded them too, one at a time.
-
-                raftctl switch-library 'SQLite 3.45.1'
-            """)
+            """,
+        example: "raftctl switch-library 'SQLite 3.45.1'")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -14,7 +14,8 @@ struct TraceCommand: AsyncParsableCommand {
             changes them. A more verbose level is reset after ten minutes. --dump prints the last events \
             from the flight recorders, and --save writes them to files. --merge reads such files, also those of nodes \
             that have stopped.
-            """)
+            """,
+        example: "raftctl trace --level debug --module transport")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

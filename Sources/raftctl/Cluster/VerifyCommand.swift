@@ -16,7 +16,8 @@ struct VerifyCommand: AsyncParsableCommand {
 
             Exit codes: 0 all states are equal; 6 states differ; 7 no difference was found, but a member with a state \
             was not compared.
-            """)
+            """,
+        example: "raftctl verify --timeout 10m")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

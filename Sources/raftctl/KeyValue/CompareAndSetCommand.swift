@@ -4,8 +4,9 @@ import RaftKeyValue
 /// The command `raftctl cas`.
 struct CompareAndSetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cas", abstract: "Sets the value of a key if it has the old value; prints the index in the log.",
-        discussion: "Exits 4 if the key has another value or does not exist.")
+        commandName: "cas", abstract: "Sets the value of a key if it has the old value; prints the revision.",
+        discussion: "Exits 4 if the key has another value or does not exist.",
+        example: "raftctl cas colour red blue")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -7,11 +7,12 @@ import RaftMembership
 /// The command `raftctl delete`.
 struct DeleteCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Removes a key, or all keys with a prefix; prints the index in the log.",
+        commandName: "delete", abstract: "Removes a key, or all keys with a prefix; prints the revision.",
         discussion: """
-            Exits 2 if no key was removed. With --output json, the result also has the revision and the number of \
-            removed keys.
-            """)
+            Exits 2 if no key was removed. With --output json, the result also has the number of removed keys, and \
+            the index in the log.
+            """,
+        example: "raftctl delete colour")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -24,7 +25,7 @@ struct DeleteCommand: AsyncParsableCommand {
     @Flag(help: "With --prefix: allow an empty prefix, which removes all keys.")
     var all = false
 
-    @Flag(help: "With --prefix: remove the keys in several steps, and print no index. Needed for more than 25,000.")
+    @Flag(help: "With --prefix: remove the keys in several steps. Needed for more than 25,000.")
     var inParts = false
 
     func validate() throws {

@@ -11,7 +11,8 @@ struct GetCommand: AsyncParsableCommand {
             not exist. With --output json, a key also has its revisions, its version and its lease.
 
             With --prefix, keys and values are printed as by list. No key is not an error.
-            """)
+            """,
+        example: "raftctl get colour")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

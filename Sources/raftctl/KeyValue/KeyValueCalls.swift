@@ -113,12 +113,12 @@ extension GlobalOptions {
         }
     }
 
-    /// Prints the index of a change in the log. JSON also has the revision, and `more`.
+    /// Prints the revision of a change. JSON also has its index in the log, and `more`.
     func show(_ change: (output: KeyValueOutput, index: LogIndex?), _ more: JSON = [:]) throws(Failure) {
         var json = more
         json.add("index", change.index?.rawValue)
         json.add("revision", change.output.revision)
-        try show(change.index.map { "\($0)\n" } ?? "", json)
+        try show("\(change.output.revision)\n", json)
     }
 
     /// Prints a result in the chosen format.

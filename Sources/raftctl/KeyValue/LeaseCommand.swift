@@ -8,10 +8,13 @@ struct LeaseCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lease", abstract: "Manages leases, whose end deletes their keys.",
         discussion: "Attach a key with put --lease. A command exits 2 if its lease does not exist or has ended.",
-        subcommands: [Grant.self, Revoke.self, KeepAlive.self, Show.self, List.self])
+        subcommands: [Grant.self, Revoke.self, KeepAlive.self, Show.self, List.self],
+        example: "raftctl lease grant 30s")
 
     struct Grant: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Creates a lease; prints its number in hexadecimal.")
+        static let configuration = CommandConfiguration(
+            abstract: "Creates a lease; prints its number in hexadecimal.",
+            example: "raftctl lease grant 30s")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -26,7 +29,8 @@ struct LeaseCommand: AsyncParsableCommand {
 
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Ends a lease and deletes its keys; prints the index in the log.")
+            abstract: "Ends a lease and deletes its keys; prints the revision.",
+            example: "raftctl lease revoke 694d77aa9e38260f")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -43,7 +47,8 @@ struct LeaseCommand: AsyncParsableCommand {
             abstract: "Renews a lease until interrupted; prints its time to live each time.",
             discussion: """
                 If no node answers after the first renewal, the command reports this on standard error and continues.
-                """)
+                """,
+            example: "raftctl lease keep-alive 694d77aa9e38260f")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -84,7 +89,8 @@ struct LeaseCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints the time to live of a lease, the time that is left, and its keys.")
+            abstract: "Prints the time to live of a lease, the time that is left, and its keys.",
+            example: "raftctl lease show 694d77aa9e38260f")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -117,7 +123,9 @@ struct LeaseCommand: AsyncParsableCommand {
     }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Prints the numbers of all leases, one per line.")
+        static let configuration = CommandConfiguration(
+            abstract: "Prints the numbers of all leases, one per line.",
+            example: "raftctl lease list")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 

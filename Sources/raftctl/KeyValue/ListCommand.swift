@@ -9,7 +9,8 @@ struct ListCommand: AsyncParsableCommand {
             The keys are in byte order. A backslash, a tab and line ends are written as \\\\, \\t, \\n and \\r. On a \
             terminal, other control characters are written as \\x1b. A long list is read in parts, which all show \
             the same revision. For more options, use get --prefix.
-            """)
+            """,
+        example: "raftctl list app/")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

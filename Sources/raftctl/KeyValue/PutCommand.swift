@@ -5,11 +5,12 @@ import RaftKeyValue
 /// The command `raftctl put`.
 struct PutCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "put", abstract: "Sets the value of a key; prints the index in the log.",
+        commandName: "put", abstract: "Sets the value of a key; prints the revision.",
         discussion: """
             Without --ttl and --lease, the key stays until it is deleted, also if it had a lease before. With --output \
-            json, the result also has the revision and the lease.
-            """)
+            json, the result also has the lease and the index in the log. get and watch take the revision as --revision.
+            """,
+        example: "raftctl put colour red")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

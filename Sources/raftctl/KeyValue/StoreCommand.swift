@@ -7,11 +7,13 @@ import RaftPlatform
 struct StoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "store", abstract: "Shows the size of the key-value store, limits it, and compacts its history.",
-        subcommands: [Status.self, Limits.self, Compact.self])
+        subcommands: [Status.self, Limits.self, Compact.self],
+        example: "raftctl store status")
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints the revisions, and the numbers of keys, leases and bytes.")
+            abstract: "Prints the revisions, and the numbers of keys, leases and bytes.",
+            example: "raftctl store status")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -41,7 +43,8 @@ struct StoreCommand: AsyncParsableCommand {
     struct Limits: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Prints the limits of the store, after it has set those that are given.",
-            discussion: "The limits are a part of the replicated state. Write none to turn one off.")
+            discussion: "The limits are a part of the replicated state. Write none to turn one off.",
+            example: "raftctl store limits --size 2GiB --history-age 1h")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -82,7 +85,8 @@ struct StoreCommand: AsyncParsableCommand {
             discussion: """
                 The revision itself can still be read and watched. Watches that are further behind end. The store also \
                 compacts by itself: see store limits. For the Raft log, use raftctl compact.
-                """)
+                """,
+            example: "raftctl store compact 1000")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -9,9 +9,7 @@ struct TransactionCommand: AsyncParsableCommand {
         commandName: "txn", abstract: "Compares, reads and changes several keys in one step.",
         discussion: """
             A transaction is a list of operations, or: if CONDITION [and CONDITION]... then OPERATION... [else \
-            OPERATION...]. For example:
-
-              raftctl txn if value a = 1 and missing b then put a 2 put b 1 else get a
+            OPERATION...].
 
             Conditions: exists KEY; missing KEY; value KEY = VALUE; version KEY = NUMBER; created KEY = REVISION; \
             modified KEY = REVISION; lease KEY = LEASE (or none). In place of = you can write !=, < or >; quote them \
@@ -24,7 +22,8 @@ struct TransactionCommand: AsyncParsableCommand {
 
             Prints succeeded or failed with the revision, and then the keys that were read, as list does. Exits 4 if a \
             condition does not hold; the operations after else have run then.
-            """)
+            """,
+        example: "raftctl txn if value a = 1 and missing b then put a 2 put b 1 else get a")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -17,7 +17,8 @@ struct WatchCommand: AsyncParsableCommand {
             No change is missed or repeated, also if nodes fail. If no node answers, the command reports this on \
             standard error and continues. It exits 4 if a change that it needs was compacted, or if the cluster \
             was restored or formed again.
-            """)
+            """,
+        example: "raftctl watch app/ --prefix")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -18,11 +18,10 @@ struct RunSQLCommand: AsyncParsableCommand {
             which is applied exactly once. If a statement fails, nothing is changed, and the exit code is 4. \
             Scripts with BEGIN, COMMIT and PRAGMA foreign_keys work unchanged, such as dumps and migrations.
 
-                raftctl sql 'INSERT INTO user VALUES (?, ?)' Ada 36
-
             A parameter is NULL, a number, a blob such as x'00ff', or else a text. Single quotes around it, inside \
             those for the shell, make it a text in any case: "'36'".
-            """)
+            """,
+        example: "raftctl sql 'INSERT INTO user VALUES (?, ?)' Ada 36")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -18,7 +18,8 @@ struct LockCommand: AsyncParsableCommand {
             Exits with the code of the command, or 128 plus the signal that ended it. Otherwise: 3 no node answers; 4 \
             the lock is held by another program; 5 the lock was lost, and the command may be partly done; 126 or 127 \
             the command cannot be started.
-            """)
+            """,
+        example: "raftctl lock nightly -- ./report.sh")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -42,7 +43,7 @@ struct LockCommand: AsyncParsableCommand {
     var noWait = false
 
     func validate() throws {
-        guard !name.isEmpty else { throw ValidationError("the name of the lock is empty") }
+        guard !name.isEmpty else { throw ValidationError("the name of the lock is empty: write one, such as nightly") }
         guard !command.isEmpty else { throw ValidationError("no command: write raftctl lock NAME -- COMMAND") }
         guard wait == nil || !noWait else { throw ValidationError("use --wait or --no-wait, not both") }
         guard timeToLive.duration >= KeyValueLimits.timeToLive.lowerBound else {

@@ -1,0 +1,46 @@
+import ArgumentParser
+import RaftPlatform
+import RaftTracing
+
+extension CommandConfiguration {
+    private static let exampleTitle = "Example:\n  "
+
+    /// Creates the configuration of a command whose help has an example. Usage errors show it too.
+    init(
+        commandName: String? = nil, abstract: String, usage: String? = nil, discussion: String? = nil,
+        subcommands: [any ParsableCommand.Type] = [], example: String
+    ) {
+        self.init(
+            commandName: commandName, abstract: abstract, usage: usage,
+            discussion: (discussion.map { $0 + "\n\n" } ?? "") + Self.exampleTitle + example, subcommands: subcommands)
+    }
+
+    /// The example in the help; nil if there is none.
+    var example: String? { discussion.firstRange(of: Self.exampleTitle).map { String(discussion[$0.upperBound...]) } }
+}
+
+extension Raftctl {
+    /// How to write each kind of value, by its name in the help.
+    private static let forms = [
+        "time": "a duration above 0 with its unit (ms, s, m or h), such as 30s",
+        "bytes": "a size with its unit (KiB, MiB or GiB), such as 256MiB, or none",
+        "number": "a whole number, such as 10",
+        "revision": "a number from 1, as put prints it",
+        "lease": "the hexadecimal number that lease grant or lease list prints",
+        "id": "the number of a node, as member list shows it",
+        "id=address": "the number of the node and its address, such as 4=unix:/run/raftd/4.sock or 4=tcp:10.0.0.4:7101",
+        "id[=address]": "the number of a member, or a new node such as 4=tcp:10.0.0.4:7101",
+        "index@term": "the entry that member list shows, such as 12@3",
+    ]
+
+    /// Returns one line with the mistake that the parser has found in `arguments`, and its correction.
+    static func advice(for error: any Error, arguments: [String]) -> String {
+        func outline(_ type: any ParsableCommand.Type) -> UsageAdvice.Command {
+            UsageAdvice.Command(
+                name: type._commandName, example: type.configuration.example,
+                subcommands: type.configuration.subcommands.map(outline))
+        }
+        let advice = UsageAdvice(for: outline(Self.self), help: helpMessage(), forms: forms)
+        return EscapedText.line(advice.line(for: message(for: error), arguments: arguments))
+    }
+}
