@@ -1,9 +1,3 @@
-#if canImport(Darwin)
-internal import Darwin
-#else
-internal import Glibc
-#endif
-
 /// The folder of the node that `raftd run --dev` starts, where `raftctl` finds it. Each user has one.
 package struct DevelopmentFolder: Sendable {
     package let path: String
