@@ -85,9 +85,14 @@ extension RealProcesses {
             cluster.kill(late)
             let client = try cluster.client()
             for key in 1...8 { _ = try await client.put("\(key)", String(repeating: "x", count: 1 << 19)) }
+            let written = try await cluster.wait(for: leader).commitIndex
             for id in cluster.ids where id != late {
                 try await cluster.wait(for: id, toCatchUpWith: leader)
-                #expect(try await cluster.raftctl(["--no-follow", "compact"], at: [id]).code == 0)
+                // For an election timeout, the leader keeps the entries that the killed node needs.
+                try await waitUntil("node \(id) has removed these entries") {
+                    #expect(try await cluster.raftctl(["--no-follow", "compact"], at: [id]).code == 0)
+                    return try await cluster.wait(for: id).purgedIndex >= written
+                }
             }
             try cluster.start(late)
             try await waitUntil("node \(late) receives the snapshot") {
