@@ -18,7 +18,10 @@ public final class MemoryNetwork: Sendable {
         var first: String
         var second: String
 
-        init(_ one: String, _ other: String) { (first, second) = one < other ? (one, other) : (other, one) }
+        init(_ one: String, _ other: String) {
+            first = min(one, other)
+            second = max(one, other)
+        }
     }
 
     /// The nodes of the network, and which of them are connected.

@@ -397,7 +397,9 @@ package final class HealthMonitor: Sendable {
             report.lost[id] = time
         }
         report.snapshot = state == .snapshot ? vitals.snapshot : nil
-        (report.usedBytes, report.freeBytes) = disk?.bytes ?? (nil, nil)
+        let diskBytes = disk?.bytes
+        report.usedBytes = diskBytes?.used
+        report.freeBytes = diskBytes?.free
         report.deployment = shared.withLock { $0.deployment }
         // A read that is relayed to the leader counts as failed here.
         let asked = reads.linearizable &+ reads.lease &+ reads.follower &+ reads.bounded &+ reads.stale
