@@ -42,7 +42,7 @@ struct Counters {
         countedThrough = index
     }
 
-    mutating func note(_ event: EngineEvent) {
+    mutating func recordEvent(_ event: EngineEvent) {
         switch event {
         case .electionStarted(_, isPreVote: true): elections.preVotes &+= 1
         case .electionStarted(_, isPreVote: false): elections.started &+= 1

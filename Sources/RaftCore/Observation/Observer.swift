@@ -93,9 +93,9 @@ package final class Observer: @unchecked Sendable {
         switch effect {
         case .trace(let event):
             if case .voteLate(let peer, let nanoseconds) = event { slowness.answered(by: peer, after: nanoseconds) }
-            counters.note(event)
+            counters.recordEvent(event)
             event.trace(to: tracer, engine)
-            spans?.note(event, engine)
+            spans?.recordEvent(event, engine)
         case .roundTrip(let peer, let nanoseconds):
             counters.roundTrip(nanoseconds, to: peer)
             slowness.answered(by: peer, after: nanoseconds)

@@ -51,7 +51,7 @@ public struct LogRecovery: Sendable {
                 throw StorageError(.tooNew, "log entry \(index): \(error)")
             }
             if !Self.looksLikeOther(entry, at: index) { mayHideConfiguration = true }
-            return try note("log entry \(index): \(error)")
+            return try recordFault("log entry \(index): \(error)")
         } catch {
             throw StorageError(.damaged, "log entry \(index): its configuration \(error)")
         }
@@ -62,7 +62,7 @@ public struct LogRecovery: Sendable {
     /// - Throws: `StorageError` code `damaged`.
     public mutating func visitMissing() throws(StorageError) {
         mayHideConfiguration = true
-        try note("log entry \(next): it is missing")
+        try recordFault("log entry \(next): it is missing")
     }
 
     /// Returns whether the header of a damaged entry says that it is not a configuration. The header may be damaged
@@ -75,7 +75,7 @@ public struct LogRecovery: Sendable {
     /// The term of the last readable entry.
     private var lastTerm: Term { damage?.spans.last { $0.term != nil }?.term ?? terms.last.term }
 
-    private mutating func note(_ fault: String) throws(StorageError) {
+    private mutating func recordFault(_ fault: String) throws(StorageError) {
         if firstFault == nil { firstFault = fault }
         var tail = damage ?? DamagedTail(after: terms.last.index)
         tail.append(nil)

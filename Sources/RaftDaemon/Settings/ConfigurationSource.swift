@@ -23,7 +23,7 @@ struct ConfigurationSource: Sendable {
     mutating func add(section: String) { sections.insert(section) }
 
     /// Creates the source of the defaults.
-    init(standardsOf table: ConfigurationTable) {
+    init(defaultsOf table: ConfigurationTable) {
         for key in table.keys {
             guard let defaultValue = key.defaultValue else { continue }
             set(

@@ -117,7 +117,7 @@ extension NodeConfiguration {
         ]
         if let yaml { sources.append(try ConfigurationSource(yaml: yaml, path: path, table)) }
         sources.append(try ConfigurationSource(settings: development, table, origin: .development))
-        sources.append(ConfigurationSource(standardsOf: table))
+        sources.append(ConfigurationSource(defaultsOf: table))
         let folder = ConfigurationFolder(of: path)
         for position in sources.indices { try sources[position].resolvePaths(from: folder, table) }
         try self.init(ConfigurationSettings(table: table, sources: sources), registry)

@@ -4,7 +4,7 @@ import RaftMembership
 // Properties of configurations (§6): the ones that exist, the one that a log puts in effect, and its quorums,
 // computed independently of the engine.
 extension SafetyProperties {
-    func note(_ logged: LoggedMembership) {
+    func recordMembership(_ logged: LoggedMembership) {
         guard !configurations.contains(where: { $0.id == logged.id }) else { return }
         let place = configurations.firstIndex { $0.id.index > logged.id.index } ?? configurations.endIndex
         configurations.insert(logged, at: place)
@@ -16,7 +16,7 @@ extension SafetyProperties {
         for position in 0..<batch.count where batch.kind(at: position) == .configuration {
             let payload = batch.withPayload(at: position) { try? MembershipCodec.decode($0) }
             guard let payload else { continue }
-            note(LoggedMembership(id: batch.id(at: position), membership: payload.membership))
+            recordMembership(LoggedMembership(id: batch.id(at: position), membership: payload.membership))
         }
     }
 

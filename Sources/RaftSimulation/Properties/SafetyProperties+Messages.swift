@@ -14,7 +14,7 @@ extension SafetyProperties {
         noteWitness(envelope.message, of: node)
         guard let hard = node.disk.image.hardState else { return }
         let id = node.id
-        if case .voteRequest(let request) = envelope.message { note(request, of: envelope.from) }
+        if case .voteRequest(let request) = envelope.message { recordVoteRequest(request, of: envelope.from) }
         if case .voteReply(let reply) = envelope.message, reply.isGranted {
             checkCandidate(envelope.to, reply, voter: node)
         }
@@ -111,7 +111,7 @@ extension SafetyProperties {
         }
     }
 
-    private func note(_ request: VoteRequest, of candidate: Member) {
+    private func recordVoteRequest(_ request: VoteRequest, of candidate: Member) {
         // Rounds start again with each incarnation, and a pre-vote promises nothing. A late pre-vote for an earlier
         // incarnation may refer to entries that were lost with it.
         if let former = candidates[candidate], request.isPreVote, former.isPreVote, former.term == request.term,

@@ -8,8 +8,8 @@ extension SafetyProperties {
     func checkPromise(_ envelope: Envelope, from node: SimulatedNode) {
         guard node.damage == nil else { return }
         switch envelope.message {
-        case .appendReply(let reply): note(reply.promise, in: reply.term, of: node)
-        case .heartbeatReply(let reply): note(reply.promise, in: reply.term, of: node)
+        case .appendReply(let reply): recordPromise(reply.promise, in: reply.term, of: node)
+        case .heartbeatReply(let reply): recordPromise(reply.promise, in: reply.term, of: node)
         case .voteRequest(let request):
             // A step may end a campaign that it began: the promise was given after the request.
             if request.isPreVote, node.promise.given == world.now { return }
@@ -21,7 +21,7 @@ extension SafetyProperties {
         }
     }
 
-    private func note(_ promise: UInt64, in term: Term, of node: SimulatedNode) {
+    private func recordPromise(_ promise: UInt64, in term: Term, of node: SimulatedNode) {
         guard promise > 0 else { return }
         if promise > node.disk.image.hardState?.largestPromise ?? 0 {
             fail("R6", "\(node.id) promises its vote for \(promise / 1_000_000) ms, which is not durable")

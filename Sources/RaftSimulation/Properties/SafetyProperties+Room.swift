@@ -16,9 +16,9 @@ extension SafetyProperties {
     private func noteRoom(_ envelope: Envelope, _ engine: RaftEngine, since seen: Observation, on node: SimulatedNode) {
         switch envelope.message {
         case .appendReply(let reply) where reply.term == engine.term && engine.role == .leader:
-            note(envelope.from, lacksRoom: reply.lacksRoom, stream: reply.stream, engine)
+            recordRoom(envelope.from, lacksRoom: reply.lacksRoom, stream: reply.stream, engine)
         case .heartbeatReply(let reply) where reply.term == engine.term && engine.role == .leader:
-            note(envelope.from, lacksRoom: reply.lacksRoom, stream: reply.stream, engine)
+            recordRoom(envelope.from, lacksRoom: reply.lacksRoom, stream: reply.stream, engine)
         case .timeoutNow where seen.isDiskFull && engine.role == .candidate && seen.role == .follower:
             fail("D4", "\(node.id) takes over, though it knows that its disk is full")
         case .timeoutNow where seen.isHalted && engine.role == .candidate && seen.role == .follower:
@@ -27,7 +27,7 @@ extension SafetyProperties {
         }
     }
 
-    private func note(_ peer: Member, lacksRoom: Bool, stream: UInt32, _ engine: RaftEngine) {
+    private func recordRoom(_ peer: Member, lacksRoom: Bool, stream: UInt32, _ engine: RaftEngine) {
         // An answer to an earlier attempt that later ones have overtaken is ignored (rule P3).
         if let progress = engine.progress.first(where: { $0.member == peer }), stream < progress.stream,
             lacksRoom != progress.lacksRoom

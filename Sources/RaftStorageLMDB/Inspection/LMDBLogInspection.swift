@@ -45,18 +45,18 @@ package struct LMDBLogInspection: Hashable, Sendable {
         do {
             record = try reader.record()
         } catch let error as StorageError {
-            note(nil, error.message)
+            addFault(nil, error.message)
             return
         }
         do {
             hardState = try reader.hardState(expected: record.hasHardState)
         } catch let error as StorageError {
-            note(nil, error.message)
+            addFault(nil, error.message)
         }
         do {
             snapshot = try reader.snapshot(of: record)
         } catch let error as StorageError {
-            note(nil, error.message)
+            addFault(nil, error.message)
         }
         let table = try reader.transaction.open(Schema.entries, creating: false)
         var waiting = WaitingChanges(LogState(record: record, snapshot: snapshot, table: table))
@@ -68,7 +68,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
                         ?? table.flatMap { try reader.transaction.position(of: index, in: $0) }
                 }
             } catch let error as StorageError {
-                note(nil, "a commit in the write-ahead log does not match the stored log: \(error)")
+                addFault(nil, "a commit in the write-ahead log does not match the stored log: \(error)")
                 break
             }
             waiting.add(batch, of: 1, leadingTo: state)
@@ -84,7 +84,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
             visit($0, at: expected)
             expected = expected.next
         }
-        if expected <= last.index { note(expected, "it and all entries up to the last one, \(last), are missing") }
+        if expected <= last.index { addFault(expected, "it and all entries up to the last one, \(last), are missing") }
     }
 
     /// Reads the whole body, piece by piece.
@@ -94,7 +94,7 @@ package struct LMDBLogInspection: Hashable, Sendable {
             try snapshot.verify(SnapshotFileReader(StorageFile(opening: file, O_RDONLY), size: snapshot.size))
             isSnapshotIntact = true
         } catch {
-            note(nil, "\(file): \(error)")
+            addFault(nil, "\(file): \(error)")
         }
     }
 
@@ -106,12 +106,12 @@ package struct LMDBLogInspection: Hashable, Sendable {
         while let entry = item {
             if let index = entry.index, let end, index >= end { break }
             if let index = entry.index, index > base.index {
-                if index > expected { note(expected, "it and all entries before entry \(index) are missing") }
-                if index > last.index { note(index, "it is after the last entry, \(last)") }
+                if index > expected { addFault(expected, "it and all entries before entry \(index) are missing") }
+                if index > last.index { addFault(index, "it is after the last entry, \(last)") }
                 visit(entry.value, at: index)
                 expected = index.next
             } else if entry.index == nil {
-                note(nil, "the log contains a record that is not an entry")
+                addFault(nil, "the log contains a record that is not an entry")
             } else {
                 purgedCount += 1
             }
@@ -122,19 +122,19 @@ package struct LMDBLogInspection: Hashable, Sendable {
 
     private mutating func visit(_ bytes: UnsafeRawBufferPointer, at index: LogIndex) {
         if let hardState, hardState.provenThrough > .zero, index == hardState.provenThrough.next {
-            note(index, "it may belong to another history of the log, so it and all later entries are ignored")
+            addFault(index, "it may belong to another history of the log, so it and all later entries are ignored")
         }
         let header: EntryHeader
         do {
             header = try EntryHeader.verify(bytes)
         } catch {
-            return note(index, error.description)
+            return addFault(index, error.description)
         }
         guard header.index == index, header.totalLength == bytes.count else {
-            return note(index, "it is entry \(header.id) of \(header.totalLength) bytes, in the wrong place")
+            return addFault(index, "it is entry \(header.id) of \(header.totalLength) bytes, in the wrong place")
         }
         guard header.term >= terms.last?.term ?? base.term else {
-            return note(index, "its term \(header.term) is lower than that of the entry before")
+            return addFault(index, "its term \(header.term) is lower than that of the entry before")
         }
         entryCount += 1
         entryBytes += bytes.count
@@ -145,11 +145,11 @@ package struct LMDBLogInspection: Hashable, Sendable {
             let membership = try MembershipCodec.decode(UnsafeRawBufferPointer(rebasing: payload)).membership
             configurations.append(LoggedMembership(id: header.id, membership: membership))
         } catch {
-            note(index, "its configuration \(error)")
+            addFault(index, "its configuration \(error)")
         }
     }
 
-    private mutating func note(_ index: LogIndex?, _ reason: String) {
+    private mutating func addFault(_ index: LogIndex?, _ reason: String) {
         if damage.count < Self.mostDamage { damage.append(Damage(index: index, reason: reason)) }
     }
 }

@@ -176,7 +176,7 @@ struct ServerStep {
             case .readFailed(let id, _): endRead(id, isAnswered: false)
             case .fence(let reason) where !mayFence:
                 fail("no healthy node stops after an error", reason)
-            case .trace(let event): note(event)
+            case .trace(let event): recordEvent(event)
             case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded:
                 carryOut(order, answers: &answers, logs)
             case .fence, .membershipChanged, .identityChanged,
@@ -240,7 +240,7 @@ struct ServerStep {
         }
     }
 
-    private mutating func note(_ event: EngineEvent) {
+    private mutating func recordEvent(_ event: EngineEvent) {
         switch event {
         case .roleChanged(let role, _):
             if role == .leader { landmarks.insert(ModelLandmarks(.election)) }

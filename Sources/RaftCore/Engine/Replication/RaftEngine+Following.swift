@@ -82,7 +82,7 @@ extension RaftEngine {
             }
             return
         }
-        times.forwarding.note(heartbeat, at: now, afterSilence: options.electionTimeout.upperBound)
+        times.forwarding.recordHeartbeat(heartbeat, at: now, afterSilence: options.electionTimeout.upperBound)
         if let time = heartbeat.time, log.last.term == term { times.log.hear(time, in: term, at: now) }
         if isUnreadable(heartbeat.previous) {
             reportDamage(to: sender, stream: heartbeat.stream)

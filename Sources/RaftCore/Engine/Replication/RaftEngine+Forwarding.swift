@@ -24,7 +24,7 @@ struct ForwardingPermit: Sendable {
     var duration: UInt64 { last - first }
 
     /// - Parameter span: The time without heartbeats after which an obstacle counts as a new one.
-    mutating func note(_ heartbeat: Heartbeat, at now: Instant, afterSilence span: UInt64) {
+    mutating func recordHeartbeat(_ heartbeat: Heartbeat, at now: Instant, afterSilence span: UInt64) {
         if obstacle == nil || term != heartbeat.term || now - last > span { first = now }
         isQuorumShort = heartbeat.obstacle == .quorumShort
         term = heartbeat.term

@@ -25,7 +25,7 @@ extension OpenSpans {
 
     // MARK: The node's own work
 
-    func note(_ event: EngineEvent, _ engine: RaftEngine) {
+    func recordEvent(_ event: EngineEvent, _ engine: RaftEngine) {
         switch event {
         case .electionStarted(let term, _):
             if election == nil { election = tracer.startSpan(.election, in: nil, [.term(term.rawValue)]) }

@@ -153,7 +153,7 @@ extension StoredMachineTrial {
         log.add("open a new state machine")
         let replica = try StoredReplica(self, in: directory)
         var commits = [Commit(position: 0, records: [:])]
-        func note(syncing: Bool) throws {
+        func recordState(syncing: Bool) throws {
             let returned = recording.calls().count
             commits += replica.attempts[(commits.count - 1)...].map {
                 Commit(position: $0.position, records: $0.records, returned: returned)
@@ -167,13 +167,13 @@ extension StoredMachineTrial {
             let start = replica.committed
             for part in 1...3 {
                 try replica.commit(through: start + (end - start) * part / 3)
-                try note(syncing: part == 2)
+                try recordState(syncing: part == 2)
             }
         }
-        try note(syncing: true)
+        try recordState(syncing: true)
         try commitBatches(to: end / 2)
         try replica.install(snapshot)
-        try note(syncing: true)
+        try recordState(syncing: true)
         try commitBatches(to: end)
         replica.close()
         let states = CrashStates(before: before, inodes: [:], calls: recording.calls())
