@@ -123,6 +123,16 @@ struct SQLiteClusterTests {
         }
     }
 
+    @Test("A restore from a dump says to load the dump into a database first (Q1)")
+    func restoringDump() throws {
+        let file = directory.path + "/dump.sql"
+        try Data("CREATE TABLE t (a);".utf8).write(to: URL(filePath: file))
+        var recovery = RaftRecovery(store(1), as: 1, storage: storage("new"))
+        recovery.addresses = ["memory:1"]
+        let error = try #require(throws: StorageError.self) { try recovery.restore(from: file) }
+        #expect(error.message.contains("load it into a new database"))
+    }
+
     @Test("A state machine whose database is locked halts, and resumes by itself without losing the command (C13)")
     func locked() async throws {
         try await live { (node) async throws in

@@ -39,6 +39,13 @@ package final class BackupFileReader: SnapshotReader {
         }
     }
 
+    /// Returns whether a file begins like a backup.
+    package static func beginsLikeBackup(_ path: String) throws(StorageError) -> Bool {
+        let file = try BackupFile(opening: path, O_RDONLY)
+        guard try file.size() > 0 else { return false }
+        return try file.read(at: 0, count: BackupHeader.magic.count) == BackupHeader.magic
+    }
+
     private static func isCut(_ path: String, at found: UInt64, instead expected: UInt64) -> StorageError {
         StorageError(.damaged, "\(path) is truncated: it ends at byte \(found) instead of byte \(expected)")
     }

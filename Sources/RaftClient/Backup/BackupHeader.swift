@@ -69,7 +69,7 @@ package struct BackupHeader: Hashable, Sendable {
     /// - Parameter bytes: The first `fixedBytes` of the file, or fewer if it is shorter.
     static func length(beginning bytes: [UInt8], _ path: String) throws(StorageError) -> Int {
         guard bytes.starts(with: magic) else {
-            throw StorageError(.damaged, "\(path) is not a backup file")
+            throw StorageError(.damaged, "\(path) is not a backup file: use a file that raftctl backup has written")
         }
         guard bytes.count >= fixedBytes else {
             throw StorageError(.damaged, "\(path) is truncated: it ends at byte \(bytes.count), within its header")

@@ -101,8 +101,9 @@ public struct RaftRecovery: Sendable {
 
     /// Opens and verifies a backup or a snapshot file.
     package func source(at path: String) throws -> RestoreSource {
-        try RestoreSource(snapshotFile: path, for: MachineRelease(of: machine))
-            ?? RestoreSource(backup: path, of: MachineRelease(of: machine).name)
+        let release = MachineRelease(of: machine)
+        return try RestoreSource(snapshotFile: path, for: release)
+            ?? RestoreSource(backup: path, of: release.name, isImporter: machine.stored is any StateImporter)
     }
 
     /// Returns the first snapshot of the new cluster, after making it from `source`.

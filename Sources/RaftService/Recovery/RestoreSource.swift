@@ -10,7 +10,15 @@ package struct RestoreSource {
     /// The identity of the cluster that the state is from, or `unknown`.
     package let cluster: String
 
-    init(backup path: String, of machine: String) throws {
+    /// Opens and verifies a backup.
+    /// - Parameter isImporter: Whether the state machine imports files, and has not recognised this one.
+    init(backup path: String, of machine: String, isImporter: Bool) throws {
+        if isImporter, try !BackupFileReader.beginsLikeBackup(path) {
+            throw StorageError(
+                .damaged,
+                "\(path) is not a backup file, and not a database that state machine \(machine) can import: if it is "
+                    + "a dump, load it into a new database, and restore the file of that database")
+        }
         let file = try BackupFileReader(path)
         try file.verify()
         let header = file.header
