@@ -45,6 +45,21 @@ struct ImportTests {
         #expect(try bench.rows("SELECT name FROM sqlite_master WHERE name GLOB '*stat*'") == [])
     }
 
+    @Test("A node that cannot parse its schema is told to keep the database, and to use the newer SQLite")
+    func schemaOfNewerVersion() throws {
+        let directory = try TemporaryDirectory()
+        let file = directory.path + "/db"
+        try RawConnection(":memory:", isReadOnly: false).execute("VACUUM INTO '\(file)'")
+        try RawConnection(file, isReadOnly: false).execute(
+            """
+            CREATE TABLE t (a); PRAGMA writable_schema = ON;
+            UPDATE sqlite_master SET sql = 'CREATE TABLE t (a) WITH NEWER SYNTAX'
+            """)
+        let error = try #require(throws: StorageError.self) { try SQLiteMachine(at: file).open() }
+        #expect(error.message.contains("if a newer SQLite has written it, keep it"), "\(error)")
+        withExtendedLifetime(directory) {}
+    }
+
     @Test("An import names everything in the schema that the rules refuse, each once")
     func refusedSchema() throws {
         let error = try #require(throws: StorageError.self) {

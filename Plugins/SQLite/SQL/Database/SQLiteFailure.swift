@@ -64,12 +64,19 @@ public struct SQLiteFailure: Error, CustomStringConvertible {
             case SQLITE_BUSY, SQLITE_LOCKED: (.locked, "; end other programs that use it")
             case SQLITE_CORRUPT where isOfCommand:
                 (.damaged, "; keep it until raftctl status shows whether other members fail too")
+            case SQLITE_CORRUPT where description.hasPrefix("malformed database schema"):
+                (.damaged, Self.adviceOnSchema)
             case SQLITE_CORRUPT, SQLITE_NOTADB:
                 (.damaged, "; move it away, and the node gets a copy from the leader")
             default: (.io, "")
             }
         return StorageError(kind, "\(path): \(description)\(cause)\(advice)")
     }
+
+    /// An older SQLite calls a schema with newer syntax malformed. A copy from the leader would have the same schema.
+    private static let adviceOnSchema =
+        "; if a newer SQLite has written it, keep it, and start the node with that version again. Only if not, it is "
+        + "damaged: move it away, and the node gets a copy from the leader"
 
     /// SQLite reports only some writes to a full disk as `SQLITE_FULL`. A failed sync never counts: it is final
     /// (rule D2).
