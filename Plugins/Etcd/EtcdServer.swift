@@ -106,9 +106,7 @@ final class EtcdServer {
             of: options.limits.calls, holding: 2048 * (call.connection.calls.count - 1), adding: 0)
         guard openCalls <= limit else { throw EtcdError.tooManyRequests }
         try call.require(call.method.role)
-        // Clients do not resume a watch after this error, so one that comes back after a restart may wait a little.
-        let mayWait = call.method == .watch && !node.hasLostLeader(at: loop.now)
-        if call.requiresLeader, node.isKnown, !node.hasLeader, !mayWait { throw EtcdError.noLeader }
+        if node.isKnown, call.lacksLeader { throw EtcdError.noLeader }
         switch call.method {
         case .watch: call.handler = WatchStream(call, in: self)
         case .keepAlive: call.handler = KeepAliveStream(call, in: self)

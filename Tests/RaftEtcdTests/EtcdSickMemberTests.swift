@@ -61,6 +61,29 @@ struct EtcdSickMemberTests {
         }
     }
 
+    @Test("A renewal waits for an election, but not for a lost quorum", arguments: [true, false])
+    func election(findsLeader: Bool) throws {
+        try EmbeddedGateway.run { gateway, client in
+            try client.grant(1)
+            let led = gateway.cluster.status()
+            var status = led
+            status.leader = nil
+            gateway.server.node.handleStatus(status)
+            gateway.cluster.failure = RaftError(.notLeader, "there is no leader")
+            let stream = try client.open("Lease/LeaseKeepAlive", headers: ["hasleader": "true"])
+            try stream.send(PBLease.with { $0.id = 1 })
+            gateway.advance(by: .seconds(2))
+            #expect(stream.failure == nil)
+            if findsLeader {
+                gateway.cluster.failure = nil
+                gateway.server.node.handleStatus(led)
+            }
+            gateway.advance(by: .seconds(2))
+            #expect(try stream.replies(as: PBLeaseReply.self).map(\.ttl) == (findsLeader ? [10] : []))
+            #expect(stream.failure == (findsLeader ? nil : EtcdError.noLeader))
+        }
+    }
+
     @Test("A member that is behind, but applies entries, keeps its renewals")
     func slow() throws {
         try EmbeddedGateway.run(with: { $0.appliedIndexOfOthers = { LogIndex(1_000_000) } }) { gateway, client in

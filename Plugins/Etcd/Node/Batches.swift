@@ -293,7 +293,7 @@ final class Batches {
     private func fail<Value>(
         _ request: Request<Value>, with error: EtcdError, isIdempotent: Bool = false, _ again: @escaping () -> Void
     ) {
-        let givesUp = node.isWitness || request.call?.requiresLeader == true && !node.hasLeader
+        let givesUp = node.isWitness || request.call?.lacksLeader == true
         guard error == .noLeader || isIdempotent && error == .timedOut, !givesUp else {
             return complete(request, .failure(error))
         }

@@ -134,6 +134,15 @@ final class Call {
         return server.loop.now + server.options.limits.timeout
     }
 
+    /// Whether the call requires a leader that the node does not have, and should not wait for one.
+    ///
+    /// Watches and keep-alives wait for a usual election. After `no leader`, etcd's client does not resume a watch, and
+    /// gives up its leases.
+    var lacksLeader: Bool {
+        guard requiresLeader, !server.node.hasLeader else { return false }
+        return !method.takesStream || server.node.hasLostLeader(at: server.loop.now)
+    }
+
     // MARK: Requests
 
     /// Whether the client should send more. If not, it gets backpressure.
