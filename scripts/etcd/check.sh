@@ -12,7 +12,7 @@
 #   storage      Kubernetes' own tests of its storage layer pass; their first build takes six minutes of CPU
 #   faults       the guarantees hold while nodes are killed, frozen and cut off, for DURATION seconds (120)
 #   sick         Kubernetes and etcd's Go client go on when one member cannot serve; needs root. FAULTS chooses among
-#                "removed full hung halted", of which each takes a minute. They hit a follower, or with VICTIM=leader the leader
+#                "removed full hung halted", of which each takes a minute. VICTIMS chooses among "follower leader"
 #   checks       `model` and `faults` find faults that are planted for them
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
 #   bursts       legal, expensive requests cost no election and little memory, and others are served (`make fuzz`)
@@ -80,7 +80,9 @@ for part; do
             get_kubernetes
             (get_go; go build -o "$work/sick-clients" "$here/sick-clients.go")
             for fault in ${FAULTS:-removed full hung halted}; do
-                $python "$here/sick.py" "$work/sick-clients" "$fault" --victim "${VICTIM:-follower}"
+                for victim in ${VICTIMS:-follower leader}; do
+                    $python "$here/sick.py" "$work/sick-clients" "$fault" --victim "$victim"
+                done
             done
             ;;
         checks)
