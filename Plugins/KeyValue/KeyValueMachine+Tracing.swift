@@ -42,11 +42,11 @@ struct StoreReporter: Sendable {
             fields: [.count(count), .keys(keys), .revision(revision)])
     }
 
-    /// Reports how far the limits have compacted the history, at most once a second: the limit of size may do so at
-    /// each write.
-    mutating func ticked(compactedRevision revision: Revision, at now: Int64) {
+    /// Reports how far the limits have compacted the history, at most once in ten seconds: the limit of size may do so
+    /// at each write.
+    mutating func committed(compactedRevision revision: Revision, at now: Int64) {
         guard revision > compacted, now >= quietUntil else { return }
-        quietUntil = now.addingClamped(1_000_000_000)
+        quietUntil = now.addingClamped(10_000_000_000)
         historyCompacted(to: revision, reason: "limits")
     }
 

@@ -153,6 +153,7 @@ public struct KeyValueMachine: Sendable {
         // A change counts for at least `versionOverhead` bytes, and takes two steps. So this frees more than was added.
         let added = max(0, state.bytes - before.bytes, state.keys.historyBytes - before.historyBytes)
         retention.sweep(&state, steps: min(4 * added / KeyValueLimits.versionOverhead, Retention.maximumSteps), at: now)
+        reporter?.committed(compactedRevision: state.keys.compactedRevision, at: now)
         return output
     }
 
@@ -189,7 +190,6 @@ public struct KeyValueMachine: Sendable {
         case .tick:
             // Before leases end, so that their revisions are not taken for old ones.
             retention.tick(&state, at: now)
-            reporter?.ticked(compactedRevision: state.keys.compactedRevision, at: now)
             endDueLeases()
         }
         return .done(revision: revision)

@@ -42,4 +42,15 @@ struct StoreEventTests {
         #expect(values(of: "raft.revision", in: "keyvalue.history.compacted") == [.int(3), .int(5)])
         #expect(values(of: "raft.reason", in: "keyvalue.history.compacted") == [.string("request"), .string("limits")])
     }
+
+    @Test("Writes that compact the history by its size are reported without a tick, but not each of them")
+    func compactionsBySize() async throws {
+        let cluster = makeCluster()
+        _ = try await cluster.propose(.setLimits(KeyValueLimits(historyAge: .zero, historyBytes: 1)))
+        for value: UInt8 in 1...8 { _ = try await cluster.propose(.put(key: [1], value: [value])) }
+        #expect(values(of: "raft.reason", in: "keyvalue.history.compacted") == [.string("limits")])
+        cluster.advance(by: .seconds(11))
+        _ = try await cluster.propose(.put(key: [1], value: [9]))
+        #expect(values(of: "raft.reason", in: "keyvalue.history.compacted").count == 2)
+    }
 }
