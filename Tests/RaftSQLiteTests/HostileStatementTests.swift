@@ -84,6 +84,8 @@ struct HostileStatementTests {
         let sum = String(repeating: "+1", count: 500)
         let columns = (1...10).map { "ALTER TABLE t ADD c\($0) AS (c\($0 - 1)\(sum));" }
         #expect(try bench.reason(columns.joined()).hasPrefix("statement 10: the generated columns"))
+        let windows = (1...2000).map { ", w\($0) AS (w\($0 - 1))" }.joined()
+        #expect(try bench.reason("SELECT 1 FROM t WINDOW w0 AS ()\(windows)").contains("named windows"))
     }
 
     @Test("Lists and values over which SQLite recurses without a limit do not overflow the stack")

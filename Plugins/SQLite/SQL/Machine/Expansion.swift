@@ -53,10 +53,11 @@ struct Expansion {
     private mutating func check(_ text: Text, on connection: RawConnection) throws {
         size = 0
         selects = 0
-        // Parts without a SELECT may be generated columns. Each can use the one before.
+        // Parts without a SELECT may be generated columns or windows. Each can use the one before.
         let columns = text.parts.dropFirst().filter { $0.selects == 0 }
         guard columns.reduce(0, { $0 + $1.depth + 5 }) <= Self.maximumDepth else {
-            throw SQLError(.limit, "the generated columns of a table have too many tokens: use fewer of them")
+            throw SQLError(
+                .limit, "the generated columns of a table, or the named windows, have too many tokens: use fewer")
         }
         // An unused part may be a window, and `ALTER TABLE` expands unused common table expressions too.
         for number in [0] + text.parts.indices.dropFirst().reversed() where !text.used.contains(number) {
