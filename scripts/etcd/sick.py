@@ -120,14 +120,15 @@ def main():
         cluster.start_kubernetes(token)
         if options.fault == "halted":
             cluster.prepare_halt()
-        leader = VICTIM if options.victim == "leader" else HEALTHY
-        if cluster.leader() != leader:
-            cluster.must("transfer-leader", str(leader + 1))
-            cluster.leader()
         clients = cluster.spawn(options.clients, f"https://127.0.0.1:{PORT}", token, ",".join(cluster.urls),
                                 *cluster.credentials, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         if clients.stdout.readline() != "ready\n":
             sys.exit("FAILED: the clients do not work before the fault")
+        # Only now, because the start of the clients may cause an election.
+        leader = VICTIM if options.victim == "leader" else HEALTHY
+        if cluster.leader() != leader:
+            cluster.must("transfer-leader", str(leader + 1))
+            cluster.leader()
         getattr(cluster, options.fault)()
         summary = clients.communicate("fault\n", timeout=120)[0].strip()
         if clients.returncode:
