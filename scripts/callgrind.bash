@@ -26,8 +26,10 @@ build() {
 count() {
     local program=$1 batch=$2 operations=$3
     shift 3
+    # `HealthMonitor.advance` is not counted. It runs once a second, so its share would grow with the load of the host.
     LIBDISPATCH_COOPERATIVE_POOL_STRICT=1 \
-        valgrind --tool=callgrind --callgrind-out-file="$work/counts" "$work/$program" --no-limit \
+        valgrind --tool=callgrind --toggle-collect='*HealthMonitorC7advance*LLyyF' --collect-atstart=yes \
+        --callgrind-out-file="$work/counts" "$work/$program" --no-limit \
         --batch "$batch" --operations "$operations" "$@" >"$work/run.log" 2>&1 || {
         tail -5 "$work/run.log" >&2
         exit 2
