@@ -18,7 +18,7 @@ enum Program {
             }
             CommandTrace.end()
         } catch let failure as Failure {
-            CommandTrace.end(failure.message)
+            CommandTrace.end(failure.reasonForSpan)
             StandardOutput.writeError("raftctl: \(failure.message)\n")
             exit(failure.status.rawValue)
         } catch let code as ExitCode {

@@ -57,4 +57,10 @@ struct ExitStatusTests {
         let error = RaftError(.refused, "first\nsecond")
         #expect(Failure(error, isChange: true).message == "first second")
     }
+
+    @Test("The span of a command does not quote a refusal, which may have values of SQL")
+    func reasonForSpan() {
+        #expect(Failure(.refused, "near 'secret': syntax error").reasonForSpan == "the request was refused")
+        #expect(Failure(.unreachable, "no leader").reasonForSpan == "no leader")
+    }
 }

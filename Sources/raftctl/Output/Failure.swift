@@ -62,6 +62,9 @@ struct Failure: Error {
         }
         self.init(status, message.split(whereSeparator: \.isNewline).joined(separator: " "), code: error.code)
     }
+
+    /// The reason why the command's span has failed. The text of a refusal is left out, because it may quote values.
+    var reasonForSpan: String { status == .refused ? "the request was refused" : message }
 }
 
 /// Runs a call of a client, and converts its error to a `Failure`.
