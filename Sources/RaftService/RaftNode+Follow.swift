@@ -56,7 +56,11 @@ extension RaftNode {
         try await cancelWhenGracefulShutdown {
             while !Task.isCancelled {
                 do {
-                    return try await readWithOutputs(load)
+                    return try await readWithOutputs { (reader: Machine.Reader) throws -> State in
+                        do { return try load(reader) } catch let error as RaftError { throw LoadFailure(cause: error) }
+                    }
+                } catch let failure as LoadFailure {
+                    throw failure.cause
                 } catch let error as RaftError {
                     switch error.code {
                     case .stopped, .cancelled: return nil
@@ -69,4 +73,9 @@ extension RaftNode {
             return nil
         }
     }
+}
+
+/// A `RaftError` that the caller's closure has thrown. It says nothing about this node, so the read is not repeated.
+private struct LoadFailure: Error {
+    let cause: RaftError
 }

@@ -62,6 +62,17 @@ struct FollowTests {
         #expect(seen == ["state 0", "state 17001", "17002"])
     }
 
+    @Test(
+        "It throws an error of the load, also one that looks like the node's",
+        arguments: [RaftError.Code.stopped, .notLeader])
+    func failedLoad(code: RaftError.Code) async {
+        let load: @Sendable (Tally) throws -> Int = { _ in throw RaftError(code, "of another cluster") }
+        let error = await #expect(throws: RaftError.self) {
+            try await cluster.follow(load, onState: { _ in }, onOutput: { _ in })
+        }
+        #expect(error?.code == code)
+    }
+
     @Test("The service logs an error, loads the state again, and outlives its node")
     func service() async throws {
         let service = cluster.following(\.total, retryingAfter: .zero, logger: notes.logger) { total in
