@@ -12,8 +12,15 @@ package struct DevelopmentFolder: Sendable {
     /// The path of the node's socket for clients.
     package var clientSocket: String { path + "/client.sock" }
 
-    /// Whether a node of this user has its socket here.
-    package var hasNode: Bool { isPrivate && access(clientSocket, F_OK) == 0 }
+    /// Whether a node of this user runs, and has its socket here. A killed node leaves its socket, but not its lock.
+    package var hasNode: Bool { isPrivate && access(clientSocket, F_OK) == 0 && isLocked }
+
+    private var isLocked: Bool {
+        let folder = open(path, O_RDONLY | O_CLOEXEC)
+        guard folder >= 0 else { return false }
+        defer { close(folder) }
+        return flock(folder, LOCK_SH | LOCK_NB) != 0
+    }
 
     /// Whether the folder belongs to this user alone. Another user could have made it, or a link with its name.
     private var isPrivate: Bool {

@@ -33,6 +33,21 @@ struct DevelopmentSetupTests {
         }
     }
 
+    @Test("A socket counts only while its node runs", arguments: [true, false])
+    func staleSocket(isRunning: Bool) async throws {
+        try await withTemporaryDirectory { directory in
+            let folder = DevelopmentFolder(in: directory)
+            let files = FileManager.default
+            try files.createDirectory(atPath: folder.path, withIntermediateDirectories: false)
+            try files.setAttributes([.posixPermissions: UInt(0o700)], ofItemAtPath: folder.path)
+            var setup: DevelopmentSetup?
+            if isRunning { setup = try DevelopmentSetup(builtins(), in: folder) }
+            defer { withExtendedLifetime(setup) {} }
+            try Data().write(to: URL(filePath: folder.clientSocket))
+            #expect(folder.hasNode == isRunning)
+        }
+    }
+
     @Test("A link, or a folder that is open to other users, is neither used nor emptied", arguments: [true, false])
     func foreignFolder(isLink: Bool) async throws {
         try await withTemporaryDirectory { directory in
