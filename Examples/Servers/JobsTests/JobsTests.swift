@@ -63,6 +63,26 @@ final class JobsTests {
         #expect(waiting == [Job(name: "mail", payload: "to Ada")])
     }
 
+    @Test("A service follows the jobs that wait")
+    func following() async throws {
+        try await enqueue("mail", "post")
+        let queue = cluster
+        let (lines, screen) = AsyncStream.makeStream(of: String.self)
+        let board = queue.following { db in
+            try Job.waiting.order(sql: "id").fetchAll(db)
+        } onState: { jobs in
+            screen.yield("\(jobs.count) jobs wait")
+        } onOutput: { output in
+            if case .claimed(let job) = output { screen.yield("\(job.name) is claimed") }
+        }
+        async let _ = board.run()
+        var shown = lines.makeAsyncIterator()
+        let first = await shown.next()
+        _ = try await cluster.propose(.claim(for: .seconds(30)))
+        let second = await shown.next()
+        #expect(first == "2 jobs wait" && second == "mail is claimed")
+    }
+
     @Test("A repeated request changes nothing")
     func repeated() async throws {
         try await enqueue("mail", "mail")

@@ -46,7 +46,7 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
     /// The reason why `usableVersion` is not the latest one.
     private let blockedUpgrade = Mutex<RaftProblem?>(nil)
 
-    /// Creates a store. The node opens or creates the database when it starts.
+    /// Creates a store. The node opens or creates the database and its folders when it starts.
     /// - Parameters:
     ///   - machine: The migrations and commands.
     ///   - path: The database file, on a local disk. Other files have names that begin with it.
