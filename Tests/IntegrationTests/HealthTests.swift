@@ -1,5 +1,7 @@
 import Foundation
 import NIOHTTP1
+import RaftCore
+import RaftMembership
 import RaftProcesses
 import TestHelpers
 import Testing
