@@ -25,7 +25,7 @@ def django_scripts(path):
     from django.db import connection
     from django.db.migrations.executor import MigrationExecutor
     names = ["contenttypes", "auth", "admin", "sessions", "sites", "redirects", "flatpages"]
-    settings.configure(INSTALLED_APPS=[f"django.contrib.{name}" for name in names],
+    settings.configure(INSTALLED_APPS=[f"django.contrib.{name}" for name in names], SECRET_KEY="unused",
                        DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": path}})
     django.setup()
     executor = MigrationExecutor(connection)
