@@ -294,7 +294,8 @@ final class ClientOperation {
     // MARK: The end
 
     private func deadlineReached() {
-        let after = "within \(timeout)"
+        // In a session this is the time that was left, which would show with 15 decimals.
+        let after = "within \(Double(timeout.milliseconds) / 1000) seconds"
         // The node may hang, so the next call goes to another one.
         if case .sent(_, let route, _) = phase { router.avoid(route) }
         if case .sent = phase, request.isChange {
