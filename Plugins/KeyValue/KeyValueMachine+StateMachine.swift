@@ -26,16 +26,17 @@ extension KeyValueMachine: StateMachine {
         switch command {
         // Applications such as Kubernetes compact the history themselves.
         case .put, .delete, .transaction, .compact, .grant, .revoke, .keepAlive: .write
-        case .setLimits, .publish, .tick: .operate
+        case .setLimits, .publish, .tick, .access, .checked: .operate
         }
     }
 
-    /// The next ``KeyValueCommand/tick``: when a lease ends, history is too old, or memory is to be freed.
+    /// The next ``KeyValueCommand/tick``: when a lease or a token ends, history is too old, or memory is to be freed.
     public var nextTimer: CommandTimer<KeyValueCommand>? {
         let lease = state.leases.earliest?.deadline
         let history = retention.deadline
-        guard lease != nil || history != nil else { return nil }
-        return CommandTimer(at: .nanoseconds(min(lease ?? .max, history ?? .max)), .tick)
+        let token = access.tokens.deadline
+        guard lease != nil || history != nil || token != nil else { return nil }
+        return CommandTimer(at: .nanoseconds(min(min(lease ?? .max, history ?? .max), token ?? .max)), .tick)
     }
 
     /// Takes the log's time from the next entry.
@@ -73,7 +74,7 @@ extension KeyValueMachine: StateMachine {
 
     /// Returns the version and the role that an encoded command needs. A plain put is checked without a copy.
     public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
-        guard PlainPut(command) == nil else { return (1, .write) }
+        if let put = PlainPut(command) { return (1, put.caller == nil ? .write : .operate) }
         let decoded = try decodeCommand(command)
         return (version(of: decoded), role(of: decoded))
     }
@@ -89,6 +90,7 @@ extension KeyValueMachine: StateMachine {
     /// The revision rises by 1,000,000,000, and at least to a clock that counts 100,000 in a second from 2026 on, so
     /// that two restores of one backup differ. It stays below 10^14. The history is compacted there. So clients drop
     /// their caches, and tokens of locks do not repeat. Leases get their whole time to live at the next entry.
+    /// The tokens of users end.
     public mutating func beginNewCluster(at wallClock: Duration) {
         gateways = []
         restart(at: wallClock)

@@ -8,6 +8,8 @@ public struct KeyValueMachine: Sendable {
     var retention = Retention()
     /// The addresses that gateways have published, in the order of their nodes. A new cluster begins without any.
     public internal(set) var gateways: [GatewayAddresses] = []
+    /// The users, roles and tokens. Set it only in a store that you import; commands change that of a cluster.
+    public var access = KeyValueAccess()
     /// Whether all leases get their whole time to live at the next entry.
     var renewsLeases = false
     /// The wall clock at the last restore or recovery, as a revision; 0 if there was none.
@@ -133,7 +135,10 @@ public struct KeyValueMachine: Sendable {
 
     mutating func execute(_ put: PlainPut) throws(KeyValueError) -> KeyValueOutput {
         try commit { store throws(KeyValueError) in
+            let caller = store.access.isEnabled ? put.caller : nil
+            if let caller { try store.check(put, of: caller) }
             try store.state.checkRoom(store.retention.limits.sizeBytes)
+            if let caller { store.access.renewToken(of: caller, at: store.now) }
             store.state.write(put.key, value: NewValue(bytes: put.value), lease: nil)
             return .put(PutResult(revision: store.state.keys.pendingRevision))
         }
@@ -191,6 +196,13 @@ public struct KeyValueMachine: Sendable {
             // Before leases end, so that their revisions are not taken for old ones.
             retention.tick(&state, at: now)
             endDueLeases()
+            access.tokens.tick(at: now)
+        case .access(let change): try access.apply(change, at: now)
+        case .checked(let command, let caller):
+            try check(command, of: caller)
+            let output = try change(by: command)
+            caller.bytes.withUnsafeBytes { access.renewToken(of: $0, at: now) }
+            return output
         }
         return .done(revision: revision)
     }
@@ -240,6 +252,8 @@ public struct KeyValueMachine: Sendable {
         state.leases.chosen &+= revision &+ wallClock.clampedNanoseconds
         retention = Retention(limits: retention.limits)
         renewsLeases = state.leases.count > 0
+        // The lost history may have ended some of them.
+        access.tokens = TokenTable()
     }
 
     /// Returns the revision of a time since 1970. It counts 100,000 in a second, from the start of 2026 on.

@@ -6,6 +6,8 @@ import RaftCore
 /// and a *list* in 4. A time is in nanoseconds. A lease's number is 0 for no lease. Flags are the bits of one byte.
 enum KeyValueFormat {
     static var version: UInt8 { 2 }
+    /// The kind of a command with a caller.
+    static var checkedKind: UInt8 { 15 }
 
     static func writer(kind: UInt8, capacity: Int = 30) -> ByteWriter {
         var writer = ByteWriter(capacity: 2 + capacity)

@@ -12,7 +12,7 @@ import RaftCore
 /// | part | |
 /// |---|---|
 /// | version | 1 byte: `04` |
-/// | flags | 1 byte: 1 renew leases, 2 sweep due, 4 restarted, 8 gateways |
+/// | flags | 1 byte: 1 renew leases, 2 sweep due, 4 restarted, 8 gateways, 16 access |
 /// | limits | size, age of the history, size of the history |
 /// | sweep | its time, if one is due |
 /// | restart | the wall clock of the last restore or recovery as a revision, if there was one |
@@ -22,7 +22,8 @@ import RaftCore
 /// | leases | the number of chosen numbers, and of leases; for each its number, time to live and deadline |
 /// | keys | a ``Row`` with a ``KeyVersion`` for each key and tombstone, in order; then 5 bytes `00` |
 /// | history | a ``Row`` with a ``History/Change`` for each position |
-/// | gateways | the size of the rest (4 bytes), and a list of them as in the command `publish` |
+/// | gateways | their size (4 bytes), and a list of them as in the command `publish` |
+/// | access | its size (4 bytes), and users, roles and tokens: see ``KeyValueAccess/encoded()`` |
 ///
 /// A large value follows its row: its length in 4 bytes, then its bytes.
 struct KeyValueSnapshot: SnapshotView {
@@ -33,6 +34,7 @@ struct KeyValueSnapshot: SnapshotView {
         static var sweep: Flags { Flags(rawValue: 2) }
         static var restarted: Flags { Flags(rawValue: 4) }
         static var gateways: Flags { Flags(rawValue: 8) }
+        static var access: Flags { Flags(rawValue: 16) }
     }
 
     let machine: KeyValueMachine
@@ -47,6 +49,7 @@ struct KeyValueSnapshot: SnapshotView {
         if retention.sweepAt != nil { flags.insert(.sweep) }
         if machine.restartedAt > 0 { flags.insert(.restarted) }
         if !machine.gateways.isEmpty { flags.insert(.gateways) }
+        if !machine.access.isNew { flags.insert(.access) }
         var head = ByteWriter(capacity: 512)
         head.write(Self.version)
         head.write(flags.rawValue)
@@ -64,6 +67,11 @@ struct KeyValueSnapshot: SnapshotView {
             for gateway in machine.gateways { list.write(gateway) }
             try sink.write(UInt32(list.bytes.count))
             try sink.write(list.bytes)
+        }
+        if flags.contains(.access) {
+            let bytes = try machine.access.encoded()
+            try sink.write(UInt32(bytes.count))
+            try sink.write(bytes)
         }
     }
 
@@ -116,7 +124,7 @@ struct KeyValueSnapshot: SnapshotView {
                 "the snapshot has format version \(version), but this release reads only \(Self.version)")
         }
         let flags = Flags(rawValue: try source.read())
-        try require(flags.rawValue < 16, "unknown flags")
+        try require(flags.rawValue < 32, "unknown flags")
         var machine = KeyValueMachine()
         machine.renewsLeases = flags.contains(.renewsLeases)
         let limits = KeyValueLimits(
@@ -136,6 +144,13 @@ struct KeyValueSnapshot: SnapshotView {
 
         machine.state = try readState(from: source)
         if flags.contains(.gateways) { machine.gateways = try readGateways(from: source) }
+        if flags.contains(.access) {
+            let bytes = try source.read(Int(try source.read(UInt32.self)))
+            guard let access = try? bytes.withUnsafeBytes(KeyValueAccess.init(decoding:)) else {
+                throw damaged("invalid users, roles or tokens")
+            }
+            machine.access = access
+        }
         try require(source.remaining == 0, "\(source.remaining) bytes after its end")
         return machine
     }

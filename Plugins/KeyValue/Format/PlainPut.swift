@@ -4,9 +4,21 @@
 struct PlainPut {
     let key: UnsafeRawBufferPointer
     let value: UnsafeRawBufferPointer
+    /// The bytes of the ``KeyValueCaller``, if the put has one.
+    private(set) var caller: UnsafeRawBufferPointer?
 
     /// Returns nil for any other command, and for bytes that are not a valid command.
-    init?(_ bytes: UnsafeRawBufferPointer) {
+    @inline(__always)
+    init?(_ command: UnsafeRawBufferPointer) {
+        var bytes = command
+        if bytes.count > 9, bytes[1] == KeyValueFormat.checkedKind, let start = bytes.baseAddress {
+            let count = Int(start.number(at: 2, as: UInt16.self))
+            guard bytes[0] == KeyValueFormat.version, count <= min(KeyValueLimits.keyBytes, bytes.count - 4) else {
+                return nil
+            }
+            caller = UnsafeRawBufferPointer(start: start + 4, count: count)
+            bytes = UnsafeRawBufferPointer(start: start + 4 + count, count: bytes.count - 4 - count)
+        }
         // Version, kind, flags, and the two lengths have 9 bytes.
         guard bytes.count > 9, let start = bytes.baseAddress, bytes[0] == KeyValueFormat.version, bytes[1] == 1,
             bytes[2] == 0

@@ -40,6 +40,27 @@ extension KeyValueCommand {
             try gateway.checkForm()
             writer = KeyValueFormat.writer(kind: 14)
             writer.write(gateway)
+        case .checked(.checked, _): throw .twoCallers
+        case .checked(let command, let caller):
+            try KeyValueLimits.check(key: caller.bytes.count)
+            // The caller as a key, and then the whole command. A put is the usual one, and is written in place.
+            if case .put(let put) = command {
+                let capacity = 19 + caller.bytes.count + put.key.count + put.value.count
+                writer = KeyValueFormat.writer(kind: KeyValueFormat.checkedKind, capacity: capacity)
+                writer.writeKey(caller.bytes)
+                writer.write(KeyValueFormat.version)
+                writer.write(1 as UInt8)
+                try writer.write(put)
+            } else {
+                let inner = try command.encoded()
+                let capacity = 2 + caller.bytes.count + inner.count
+                writer = KeyValueFormat.writer(kind: KeyValueFormat.checkedKind, capacity: capacity)
+                writer.writeKey(caller.bytes)
+                writer.write(inner)
+            }
+        case .access(let change):
+            writer = KeyValueFormat.writer(kind: 16)
+            try writer.write(change)
         }
         return writer.bytes
     }
@@ -59,6 +80,12 @@ extension KeyValueCommand {
             case 8: return .setLimits(try reader.readLimits())
             case 9: return .tick
             case 14: return .publish(try reader.readGateway())
+            case KeyValueFormat.checkedKind:
+                let caller = KeyValueCaller(bytes: try reader.readKey())
+                let inner = try reader.readRaw(reader.remaining)
+                guard inner.dropFirst().first != kind else { throw KeyValueError.twoCallers }
+                return .checked(try KeyValueCommand(decoding: inner), caller: caller)
+            case 16: return .access(try reader.readAccessChange())
             default: throw KeyValueError.unknownKind(kind)
             }
         }
@@ -303,7 +330,7 @@ extension ByteReader {
         return KeyValueComparison(span, relation, to: target)
     }
 
-    private mutating func readCase<Case: RawRepresentable<UInt8>>() throws -> Case {
+    mutating func readCase<Case: RawRepresentable<UInt8>>() throws -> Case {
         let byte: UInt8 = try read()
         guard let value = Case(rawValue: byte) else { throw KeyValueError.unknownKind(byte) }
         return value

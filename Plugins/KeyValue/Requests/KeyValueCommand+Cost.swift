@@ -11,7 +11,8 @@ extension KeyValueCommand {
     public var maximumWork: Int {
         let work =
             switch self {
-            case .put, .grant, .publish: Self.workOfKey
+            case .put, .grant, .publish, .access(.logIn): Self.workOfKey
+            case .checked(let command, _): command.maximumWork
             case .delete(let delete): delete.span.maximumWork
             case .transaction(let transaction): transaction.maximumWork
             case .keepAlive(let leases): 2 * Self.workOfKey * leases.count
@@ -27,6 +28,7 @@ extension KeyValueCommand {
             case .put(let put): KeyValueOperation.put(put).maximumResultBytes
             case .delete(let delete): KeyValueOperation.delete(delete).maximumResultBytes
             case .transaction(let transaction): transaction.maximumResultBytes
+            case .checked(let command, _): command.maximumResultBytes
             default: 0
             }
         return min(bytes, KeyValueLimits.resultBytes)

@@ -28,8 +28,15 @@ public enum KeyValueCommand: Hashable, Sendable {
     case setLimits(KeyValueLimits)
     /// Replaces the addresses of one node in ``KeyValueMachine/gateways``; none removes it. The revision stays.
     case publish(GatewayAddresses)
-    /// Does a part of the work that is due: ends leases, compacts, and frees memory. The leader's timer proposes it.
+    /// Does a part of the work that is due: ends leases and tokens, compacts, and frees memory. A timer proposes it.
     case tick
+
+    /// Changes users, roles or tokens. The revision stays.
+    indirect case access(AccessChange)
+    /// Applies a command if its caller has the rights for it at this place in the log. It cannot be nested.
+    ///
+    /// A gateway wraps each command of its clients in this, also while authentication is off.
+    indirect case checked(KeyValueCommand, caller: KeyValueCaller)
 
     /// Returns the command that sets one key.
     public static func put(key: [UInt8], value: [UInt8], lease: LeaseID? = nil) -> Self {

@@ -45,6 +45,36 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
         public static var compacted: Code { Code(rawValue: "compacted") }
         /// The revision is not reached yet. ``KeyValueError/revision`` is the present revision.
         public static var futureRevision: Code { Code(rawValue: "futureRevision") }
+        /// Authentication is on and the caller is anonymous, or the name of a new user is empty.
+        public static var emptyUserName: Code { Code(rawValue: "emptyUserName") }
+        /// The name of a new role is empty.
+        public static var emptyRoleName: Code { Code(rawValue: "emptyRoleName") }
+        /// The caller's token is unknown, or has ended.
+        public static var invalidToken: Code { Code(rawValue: "invalidToken") }
+        /// The caller lacks a right.
+        public static var permissionDenied: Code { Code(rawValue: "permissionDenied") }
+        /// A login names a user or a password that does not exist.
+        public static var wrongPassword: Code { Code(rawValue: "wrongPassword") }
+        /// A login has come while authentication is off.
+        public static var authenticationOff: Code { Code(rawValue: "authenticationOff") }
+        /// Authentication cannot be turned on without the user `root`.
+        public static var rootUserMissing: Code { Code(rawValue: "rootUserMissing") }
+        /// Authentication cannot be turned on until the user `root` has the role `root`.
+        public static var rootRoleMissing: Code { Code(rawValue: "rootRoleMissing") }
+        /// A user with this name exists.
+        public static var userExists: Code { Code(rawValue: "userExists") }
+        /// The user does not exist.
+        public static var userNotFound: Code { Code(rawValue: "userNotFound") }
+        /// A role with this name exists.
+        public static var roleExists: Code { Code(rawValue: "roleExists") }
+        /// The role does not exist.
+        public static var roleNotFound: Code { Code(rawValue: "roleNotFound") }
+        /// The user does not have the role.
+        public static var roleNotGranted: Code { Code(rawValue: "roleNotGranted") }
+        /// The role has no permission with this span.
+        public static var permissionNotGranted: Code { Code(rawValue: "permissionNotGranted") }
+        /// A change would lock `root` out, or a permission covers no key.
+        public static var invalidAccessChange: Code { Code(rawValue: "invalidAccessChange") }
         /// The format is unknown to this build.
         public static var unknownVersion: Code { Code(rawValue: "unknownVersion") }
         /// The bytes are not in the format.
@@ -65,6 +95,8 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
 
 extension KeyValueError {
     static var emptyKey: Self { Self(.emptyKey, "the key is empty") }
+    static var permissionDenied: Self { Self(.permissionDenied, "the caller lacks a right; root can grant it") }
+    static var twoCallers: Self { malformed("has more than one caller") }
 
     static var resultTooLarge: Self {
         Self(.resultTooLarge, "the result has more than \(KeyValueLimits.resultBytes) bytes; read the keys in pages")

@@ -90,6 +90,20 @@ struct LeaseTable: Sendable {
 
     func keyCount(of id: LeaseID) -> Int { KeySpan.prefix(id.rawValue.sortable).withBounds { attachments.count($0) } }
 
+    /// Returns the first key of a lease that is not below `start`.
+    func firstKey(of id: LeaseID, from start: [UInt8]) -> [UInt8]? {
+        var span = KeySpan.prefix(id.rawValue.sortable)
+        span.key += start
+        var found: [UInt8]?
+        span.withBounds { bounds in
+            attachments.scan(bounds) { row in
+                found = [UInt8](row.key[8...])
+                return false
+            }
+        }
+        return found
+    }
+
     /// Returns the keys of a lease in order, cut after the one with which they reach `bytes`.
     func keys(of id: LeaseID, cutAt bytes: Int = .max) -> [[UInt8]] {
         var keys: [[UInt8]] = []
@@ -115,9 +129,9 @@ extension LeaseTable.Lease {
 
 extension Int64 {
     /// Eight bytes that sort as the numbers do.
-    fileprivate var sortable: [UInt8] { Swift.withUnsafeBytes(of: (self ^ .min).bigEndian) { [UInt8]($0) } }
+    var sortable: [UInt8] { Swift.withUnsafeBytes(of: (self ^ .min).bigEndian) { [UInt8]($0) } }
 
-    fileprivate init(sortable bytes: UnsafeRawBufferPointer, at offset: Int) {
+    init(sortable bytes: UnsafeRawBufferPointer, at offset: Int) {
         self = Int64(bigEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Int64.self)) ^ .min
     }
 

@@ -118,7 +118,7 @@ struct ClientFrameSource: FrameSource {
     /// Returns whether a command, which may be a damaged one, can remove or refuse the keys of the verifying client.
     private static func reachesOtherKeys(_ command: KeyValueCommand) -> Bool {
         switch command {
-        case .setLimits: true
+        case .setLimits, .checked: true
         case .delete(let delete): !delete.span.isSingleKey
         case .transaction(let transaction):
             (transaction.success + transaction.failure).contains { operation in
