@@ -23,7 +23,7 @@ COPY LICENSE-APACHE LICENSE-MIT NOTICE /usr/share/doc/raftd/
 ENV RAFTCTL_ENDPOINTS=tcp:127.0.0.1:7200
 USER 10001:10001
 VOLUME /data
-# Members, clients, and metrics with probes.
-EXPOSE 7100 7200 9464
+# Members, clients, etcd's API, and metrics with probes.
+EXPOSE 7100 7200 2379 9464
 ENTRYPOINT ["raftd"]
 CMD ["run", "--config", "/etc/raftd/node.yaml"]

@@ -24,17 +24,17 @@ services:
     <<: *node
     environment: { RAFTD_NODE_ID: "1" }
     volumes: ["data-1:/data", *settings]
-    ports: ["127.0.0.1:7201:7200", "127.0.0.1:9461:9464"]
+    ports: ["127.0.0.1:7201:7200", "127.0.0.1:9461:9464", "127.0.0.1:23791:2379"]
   raft-2:
     <<: *node
     environment: { RAFTD_NODE_ID: "2" }
     volumes: ["data-2:/data", *settings]
-    ports: ["127.0.0.1:7202:7200", "127.0.0.1:9462:9464"]
+    ports: ["127.0.0.1:7202:7200", "127.0.0.1:9462:9464", "127.0.0.1:23792:2379"]
   raft-3:
     <<: *node
     environment: { RAFTD_NODE_ID: "3" }
     volumes: ["data-3:/data", *settings]
-    ports: ["127.0.0.1:7203:7200", "127.0.0.1:9463:9464"]
+    ports: ["127.0.0.1:7203:7200", "127.0.0.1:9463:9464", "127.0.0.1:23793:2379"]
 
 volumes:
   data-1:

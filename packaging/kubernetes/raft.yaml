@@ -12,6 +12,8 @@ data:
     bootstrap: true
     transport: { listen: ["tcp:0.0.0.0:7100"] }
     clients: { listen: ["tcp:0.0.0.0:7200"] }
+    # etcd's API. Remove it for another state machine, such as sql, together with RAFTD_GATEWAYS_ETCD_ADVERTISE.
+    gateways: { etcd: { listen: ["tcp:0.0.0.0:2379"] } }
     metrics: { listen: ["tcp:0.0.0.0:9464"] }
     tls: { key: /run/secrets/raftd/member.key, authorities: /run/certificates/authorities.pem }
     raft:
@@ -41,6 +43,7 @@ spec:
   selector: { app.kubernetes.io/name: raft }
   ports:
     - { name: clients, port: 7200 }
+    - { name: etcd, port: 2379 }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -96,6 +99,7 @@ spec:
             - { name: RAFTD_TRANSPORT_ADVERTISE, value: "tcp:$(POD).raft:7100" }
             # Clients in other namespaces must find the leader too.
             - { name: RAFTD_CLIENTS_ADVERTISE, value: "tcp:$(POD).raft.$(NAMESPACE).svc:7200" }
+            - { name: RAFTD_GATEWAYS_ETCD_ADVERTISE, value: "tcp:$(POD).raft.$(NAMESPACE).svc:2379" }
             - { name: RAFTD_TLS_CERTIFICATE, value: /run/certificates/member-$(RAFTD_NODE_ID).pem }
             # For raftctl in kubectl exec.
             - { name: RAFTCTL_CERTIFICATE, value: $(RAFTD_TLS_CERTIFICATE) }
@@ -104,6 +108,7 @@ spec:
           ports:
             - { name: members, containerPort: 7100 }
             - { name: clients, containerPort: 7200 }
+            - { name: etcd, containerPort: 2379 }
             - { name: metrics, containerPort: 9464 }
           # Never /readyz: a restart does not bring a quorum back. /livez passes while a node starts, so no startup probe is needed.
           livenessProbe:
@@ -153,7 +158,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: raft }
 ---
-# Only members reach the port for members. The port for clients is open to all who have a certificate.
+# Only members reach the port for members. The ports for clients are open to all who have a certificate.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: { name: raft }
@@ -166,7 +171,7 @@ spec:
       from:
         - podSelector:
             matchLabels: { app.kubernetes.io/name: raft }
-    - ports: [{ port: 7200 }]
+    - ports: [{ port: 7200 }, { port: 2379 }]
     # A flood of connections to this port can make probes fail, even without a certificate. The kubelet is always let in.
     - ports: [{ port: 9464 }]
       from:

@@ -10,7 +10,7 @@
 #   kubernetes   the API server and the controllers of Kubernetes start, update and evict three nodes; needs root
 #   timers       a real systemd runs the services for backups and for verify; needs root
 #
-# BINARIES is the directory of raftd and raftctl, with the traits TLS and SQLite; by default .build/static/release.
+# BINARIES is the directory of raftd and raftctl, with the traits TLS, Etcd and SQLite; by default .build/static/release.
 . "$(dirname "$0")/../etcd/common.sh"
 BINARIES=$(realpath -m "${BINARIES:-$here/../../.build/static/release}")
 export BINARIES PATH=$PATH:/usr/sbin:/sbin
@@ -74,6 +74,7 @@ for part; do
             ;;
         compose)
             docker compose version >/dev/null 2>&1 || get docker-compose
+            get_etcd
             run_containers compose.py
             ;;
         kubernetes)

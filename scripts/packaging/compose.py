@@ -2,7 +2,9 @@
 """Lets Compose read packaging/compose/compose.yaml, and runs three nodes as the result says. check.sh starts this."""
 import json
 import os
+import re
 import shutil
+from pathlib import Path
 
 from containers import BINARIES, GROUP, ROOT, USER, WORK, Container, attempt, check, eventually, make_network, run, running
 
@@ -18,7 +20,7 @@ check("it builds the Dockerfile from the folder of the package",
 check("it publishes ports on loopback only", all(p["host_ip"] == "127.0.0.1" for s in services.values() for p in s["ports"]))
 
 
-def up(name, environment={}):
+def up(name):
     mounts = []
     for volume in services[name]["volumes"]:
         source = volume["source"]
@@ -28,7 +30,7 @@ def up(name, environment={}):
             source.mkdir(0o700, exist_ok=True)
             os.chown(source, int(USER), int(GROUP))
         mounts.append((source, volume["target"], volume.get("read_only", False)))
-    Container([name], services[name]["environment"] | environment, mounts)
+    Container([name], services[name]["environment"], mounts)
 
 
 def down(name):
@@ -51,6 +53,9 @@ for name, container in running.items():
     endpoint = f"tcp:{container.address}:{services[name]['ports'][0]['target']}"
     check(f"raftctl works in {name}, and from outside through its port",
           run(f"{BINARIES}/raftctl", "--endpoint", endpoint, "--timeout", "60s", "get", name).strip() == "inside")
+    port = next(port["target"] for port in services[name]["ports"] if port["published"] == "2379" + name[-1])
+    check("etcdctl reads the same key", run("etcdctl", "--endpoints", f"{container.address}:{port}", "--command-timeout", "60s",
+                                            "get", name, env={"PATH": os.environ["PATH"]}).split() == [name, "inside"])
 
 leader = next(container for container in running.values() if container.leads())
 down(leader.names[0])
@@ -68,8 +73,13 @@ for service in services.values():
     for volume in service["volumes"]:
         if volume["type"] == "volume":
             shutil.rmtree(WORK / volume["source"])
+        else:
+            settings = WORK / "sql.yaml"
+            settings.write_text(re.sub(r"(?m)^gateways:.*", "machine: { module: sql }", Path(volume["source"]).read_text()))
+            settings.chmod(0o644)
+            volume["source"] = settings
 for name in services:
-    up(name, {"RAFTD_MACHINE_MODULE": "sql"})
+    up(name)
 eventually("three nodes with the state machine sql are healthy", lambda: all(health(name) == 0 for name in services))
 # The update, the index and the sort each need a temporary file, and only the volume can be written to.
 sql = lambda *arguments: running["raft-1"].raftctl("sql", *arguments)

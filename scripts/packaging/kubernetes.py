@@ -53,6 +53,7 @@ def start_kubernetes():
           "--leader-elect=false", "--secure-port", "0")
     run("kubectl", "create", "namespace", NAMESPACE)
     run("kubectl", "label", "namespace", NAMESPACE, *(f"pod-security.kubernetes.io/{m}=restricted" for m in ["enforce", "warn"]))
+    eventually("the namespace has its account", lambda: api("serviceaccounts")["items"])
 
 
 def api(path, body=None, method=None, group="api/v1"):
@@ -179,6 +180,17 @@ def is_updated():
             and status.get("updatedReplicas") == status.get("readyReplicas") == 3)
 
 
+def call_etcd(name, url, body, role="read"):
+    """Sends a call of etcd's API to a pod, whose certificate must name the host of the URL. Returns the reply, if any."""
+    files = ["--cert", f"certificates/client-{role}.pem", "--key", f"certificates/client-{role}.key"] if role else []
+    return json.loads(attempt("curl", "--noproxy", "*", "--connect-to", f"::{running[name].address}:", *files,
+                              "--cacert", "certificates/authorities.pem", url, "--data", json.dumps(body)).stdout or "{}")
+
+
+def reads_by_etcd(name, url, role="read"):
+    return call_etcd(name, url + "/v3/kv/range", {"key": base64.b64encode(b"first").decode()}, role).get("count") == "1"
+
+
 def expiry(name):
     return float(re.search(r"(?m)^raft_certificate_expiry_seconds (.*)", running[name].raftctl("metrics"))[1])
 
@@ -205,6 +217,14 @@ client = [f"{BINARIES}/raftctl", "--endpoint", f"tcp:{running['raft-3'].address}
 check("a client needs a certificate", attempt(*client).returncode != 0 and run(
     *client, "--timeout", "60s", "--certificate", "certificates/client-read.pem", "--key", "certificates/client-read.key",
     "--authorities", "certificates/authorities.pem").strip() == "one")
+port = next(port["targetPort"] for port in api("services/raft-clients")["spec"]["ports"] if port["name"] == "etcd")
+gateway = f"https://raft-clients:{port}"
+check("each pod serves etcd's API under the name of the Service, and only with a certificate",
+      all(reads_by_etcd(name, gateway) and not reads_by_etcd(name, gateway, role=None) for name in PODS))
+urls = [f"https://{name}.raft.{NAMESPACE}.svc:{port}" for name in PODS]
+eventually("its list of members has names for all namespaces", lambda: urls == [
+    url for member in call_etcd("raft-1", gateway + "/v3/cluster/member/list", {})["members"] for url in member.get("clientURLs", [])])
+check("the certificates have these names", all(map(reads_by_etcd, PODS, urls)))
 
 run("kubectl", "rollout", "restart", "statefulset/raft")
 fewest = 3
@@ -227,6 +247,7 @@ follow_guide("--days")
 for volume in running["raft-1"].pod["spec"]["volumes"]:
     fill_volume(running["raft-1"].pod, volume)
 eventually("a node loads a renewed certificate by itself", lambda: expiry("raft-1") > 100 * 86400)
+check("it still names the hosts", reads_by_etcd("raft-1", gateway))
 
 eventually("a pod can be evicted", lambda: ready_pods() == PODS and evicts("raft-3"))
 eventually("it stops", lambda: ready_pods(held=["raft-3"]) == PODS[:2] and "raft-3" not in running)
