@@ -52,6 +52,21 @@ HashKVReply header=1:Header hash=2:w compact_revision=3:i hash_revision=4:i
 SnapshotPart header=1:Header remaining_bytes=2:u blob=3:y version=4:s
 MoveLeader targetID=1:u
 AuthStatusReply header=1:Header enabled=2:b authRevision=3:u
+Login name=1:s password=2:s
+LoginReply header=1:Header token=2:s
+UserOptions no_password=1:b
+UserAdd name=1:s password=2:s options=3:UserOptions hashedPassword=4:s
+NewPassword name=1:s password=2:s hashedPassword=3:s
+Name name=1:s
+Role role=1:s
+GrantRole user=1:s role=2:s
+RevokeRole name=1:s role=2:s
+Permission permType=1:READ|WRITE|READWRITE key=2:y range_end=3:y
+GrantPermission name=1:s perm=2:Permission
+RevokePermission role=1:s key=2:y range_end=3:y
+UsersReply header=1:Header users=2:s*
+RolesReply header=1:Header roles=2:s*
+RoleReply header=1:Header perm=2:Permission*
 Lock name=1:y lease=2:i
 LockReply header=1:Header key=2:y
 Unlock key=1:y
@@ -85,7 +100,22 @@ etcdserverpb.Maintenance/HashKV maintenance/hashkv HashKV HashKVReply
 etcdserverpb.Maintenance/Snapshot maintenance/snapshot Empty SnapshotPart+
 etcdserverpb.Maintenance/MoveLeader maintenance/transfer-leadership MoveLeader OnlyHeader
 etcdserverpb.Auth/AuthStatus auth/status Empty AuthStatusReply
-etcdserverpb.Auth/Authenticate auth/authenticate Empty OnlyHeader
+etcdserverpb.Auth/Authenticate auth/authenticate Login LoginReply
+etcdserverpb.Auth/AuthEnable auth/enable Empty OnlyHeader
+etcdserverpb.Auth/AuthDisable auth/disable Empty OnlyHeader
+etcdserverpb.Auth/UserAdd auth/user/add UserAdd OnlyHeader
+etcdserverpb.Auth/UserGet auth/user/get Name RolesReply
+etcdserverpb.Auth/UserList auth/user/list Empty UsersReply
+etcdserverpb.Auth/UserDelete auth/user/delete Name OnlyHeader
+etcdserverpb.Auth/UserChangePassword auth/user/changepw NewPassword OnlyHeader
+etcdserverpb.Auth/UserGrantRole auth/user/grant GrantRole OnlyHeader
+etcdserverpb.Auth/UserRevokeRole auth/user/revoke RevokeRole OnlyHeader
+etcdserverpb.Auth/RoleAdd auth/role/add Name OnlyHeader
+etcdserverpb.Auth/RoleGet auth/role/get Role RoleReply
+etcdserverpb.Auth/RoleList auth/role/list Empty RolesReply
+etcdserverpb.Auth/RoleDelete auth/role/delete Role OnlyHeader
+etcdserverpb.Auth/RoleGrantPermission auth/role/grant GrantPermission OnlyHeader
+etcdserverpb.Auth/RoleRevokePermission auth/role/revoke RevokePermission OnlyHeader
 v3lockpb.Lock/Lock lock/lock Lock LockReply
 v3lockpb.Lock/Unlock lock/unlock Unlock OnlyHeader
 v3electionpb.Election/Campaign election/campaign Campaign CampaignReply
@@ -202,10 +232,11 @@ def from_json(kind, source):
 # MARK: Clients. `watch` returns a function that ends the watch; each reply goes to `replies`.
 
 class JSONClient:
-    STATUS = {2: 500, 3: 400, 4: 504, 5: 404, 7: 403, 8: 429, 9: 400, 11: 400, 12: 501, 14: 503}
+    STATUS = {2: 500, 3: 400, 4: 504, 5: 404, 7: 403, 8: 429, 9: 400, 11: 400, 12: 501, 14: 503, 16: 401}
 
-    def __init__(self, address, timeout=20, tls=None):
+    def __init__(self, address, timeout=20, tls=None, token=None):
         self.address = address
+        self.headers = {"Authorization": token} if token else {}
         self.connection = (http.client.HTTPSConnection(address, timeout=timeout, context=tls) if tls
                            else http.client.HTTPConnection(address, timeout=timeout))
 
@@ -218,14 +249,14 @@ class JSONClient:
     def call(self, method, request):
         call = METHODS[method]
         try:
-            self.connection.request("POST", call.url, json.dumps(to_json(call.request, request)))
+            self.connection.request("POST", call.url, json.dumps(to_json(call.request, request)), self.headers)
             response = self.connection.getresponse()
             body = json.loads(response.read())
         except (OSError, http.client.HTTPException) as error:
             self.connection.close()
             raise Refused(14, f"no answer from {self.address}: {error!r}") from None
         if "error" in body and "code" not in body:  # The error of a stream.
-            raise Refused(body["error"].get("code", 2), body["error"]["message"])
+            raise Refused(body["error"].get("code") or body["error"].get("grpc_code", 2), body["error"]["message"])
         if response.status != 200:
             note = "" if self.STATUS.get(body["code"]) == response.status else f" (HTTP {response.status})"
             raise Refused(body["code"], body["message"] + note)
@@ -233,7 +264,7 @@ class JSONClient:
 
     def watch(self, request, replies):
         connection = http.client.HTTPConnection(self.address)
-        connection.request("POST", "/v3/watch", json.dumps(to_json("Watch", {"create_request": request})))
+        connection.request("POST", "/v3/watch", json.dumps(to_json("Watch", {"create_request": request})), self.headers)
 
         def receive():
             try:
@@ -245,16 +276,20 @@ class JSONClient:
         threading.Thread(target=receive, daemon=True).start()
         return lambda: connection.sock and connection.sock.shutdown(socket.SHUT_RDWR)
 
+    def close(self):
+        self.connection.close()
+
 
 class GRPCClient:
     """All watches share one stream, as in the Go client."""
 
-    def __init__(self, address, timeout=20):
+    def __init__(self, address, timeout=20, token=None):
         import grpc  # Debian: python3-grpcio
         options = {"enable_http_proxy": 0, "use_local_subchannel_pool": 1, "initial_reconnect_backoff_ms": 100,
                    "max_reconnect_backoff_ms": 200}
         self.channel = grpc.insecure_channel(address, [("grpc." + name, value) for name, value in options.items()])
         self.grpc, self.timeout, self.stream = grpc, timeout, None
+        self.metadata = [("token", token)] if token else []
         self.requests, self.waiting, self.watches = queue.Queue(), collections.deque(), {}
 
     def call(self, method, request):
@@ -262,9 +297,9 @@ class GRPCClient:
         data = encode(call.request, request)
         try:
             if call.takes_stream:
-                replies = self.channel.stream_stream(call.path)(iter([data]), timeout=self.timeout)
+                replies = self.channel.stream_stream(call.path)(iter([data]), self.timeout, self.metadata)
                 return decode(call.reply, list(replies)[0])
-            return decode(call.reply, self.channel.unary_unary(call.path)(data, timeout=self.timeout))
+            return decode(call.reply, self.channel.unary_unary(call.path)(data, self.timeout, self.metadata))
         except self.grpc.RpcError as error:
             raise Refused(error.code().value[0], error.details()) from None
 
@@ -285,7 +320,8 @@ class GRPCClient:
 
     def watch(self, request, replies):
         if not self.stream:
-            self.stream = self.channel.stream_stream(METHODS["Watch"].path)(iter(self.requests.get, None))
+            requests = iter(self.requests.get, None)
+            self.stream = self.channel.stream_stream(METHODS["Watch"].path)(requests, metadata=self.metadata)
             threading.Thread(target=self.receive, args=[self.stream], daemon=True).start()
         self.waiting.append(replies)
         self.requests.put(encode("Watch", {"create_request": request}))
@@ -298,7 +334,11 @@ class GRPCClient:
     def ask_for_progress(self):
         self.requests.put(encode("Watch", {"progress_request": {}}))
 
+    def close(self):
+        self.requests.put(None)
+        self.channel.close()
 
-def connect(endpoint, timeout=20):
+
+def connect(endpoint, timeout=20, token=None):
     scheme, address = endpoint.split("://")
-    return {"http": JSONClient, "grpc": GRPCClient}[scheme](address, timeout)
+    return {"http": JSONClient, "grpc": GRPCClient}[scheme](address, timeout, token=token)

@@ -20,6 +20,7 @@ class EtcdCluster(Cluster):
 
     def __init__(self, system=SYSTEM, tls=False, partitions=False):
         self.system, self.tls = system, None
+        self.token = None  # Root's, while authentication is on.
         self.program = shutil.which(binaries() / "raftd" if system == "raftd" else "etcd")
         if not self.program:
             sys.exit(f"{binaries()}/raftd is missing: run `make static`, or set BINARIES" if system == "raftd"
@@ -71,7 +72,7 @@ class EtcdCluster(Cluster):
         end, problem = time.monotonic() + 60, "they name different leaders"
         while time.monotonic() < end and all(process.poll() is None for process in self.processes.values()):
             try:
-                clients = [JSONClient(address, 2, self.tls) for address in self.addresses]
+                clients = [JSONClient(address, 2, self.tls, self.token) for address in self.addresses]
                 states = [client.call("Status", {}) for client in clients]
                 for node, state in enumerate(states):
                     if all(other.get("leader") == state["header"]["member_id"] for other in states):

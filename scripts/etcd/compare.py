@@ -3,7 +3,7 @@
 Each turn starts a new cluster with default settings, on TCP, with its data in DIRECTORY. The results are lines of JSON in
 DIRECTORY/comparison.json, for scripts/show-performance.py. BINARIES is the directory of raftd.
 """
-import argparse, datetime, json, os, pathlib, re, subprocess, sys, tempfile, time
+import argparse, datetime, json, os, pathlib, re, statistics, subprocess, sys, tempfile, time
 from api import JSONClient, encode
 from cluster import ROOT, EtcdCluster
 
@@ -25,11 +25,11 @@ def processor_time(cluster):
     return sum(int(row[11]) + int(row[12]) for row in rows) * 1e6 / os.sysconf("SC_CLK_TCK")
 
 
-def go(cluster, workload, clients, seconds):
+def go(cluster, workload, clients, seconds, *options):
     leader = cluster.leader()
     order = [leader, (leader + 1) % 3, (leader + 2) % 3]
     return json.loads(output(
-        "load", "-workload", workload, "-clients", clients, "-duration", f"{seconds}s",
+        "load", "-workload", workload, "-clients", clients, "-duration", f"{seconds}s", *options,
         "-endpoints", ",".join(cluster.addresses[node] for node in order),
         "-pids", ",".join(str(cluster.processes[node].pid) for node in order)))
 
@@ -71,18 +71,54 @@ def turn(system, options):
                 cluster.kill(next(node for node, process in cluster.processes.items() if process.poll() is not None))
 
 
+def enable_authentication(cluster):
+    call = JSONClient(cluster.addresses[0]).call
+    call("RoleAdd", {"name": "app"})
+    call("RoleGrantPermission", {"name": "app", "perm": {"permType": "READWRITE", "key": b"a", "range_end": b"z"}})
+    for name in ("root", "app"):
+        call("UserAdd", {"name": name, "password": name})
+        call("UserGrantRole", {"user": name, "role": name})
+    call("AuthEnable", {})
+    cluster.token = call("Authenticate", {"name": "root", "password": "root"})["token"]
+
+
+def measure_authentication(options):
+    """Prints what a user's token and a flood of logins cost 64 clients. Each run has a new cluster."""
+    cases = {"off": [], "on": ["-user", "app"], "flood": ["-user", "app", "-logins", 32]}
+    runs = {(workload, case): [] for workload in ("writes", "reads") for case in cases}
+    for _ in range(options.rounds):
+        for (workload, case), rows in runs.items():
+            with EtcdCluster() as cluster:
+                go(cluster, "fill", 1, 0)
+                if case != "off":
+                    enable_authentication(cluster)
+                rows.append(go(cluster, workload, 64, options.seconds, *cases[case]))
+
+    def median(name, *run): return statistics.median(row.get(name, 0) for row in runs[run])
+    for run in runs:
+        print("{:6} {:5}".format(*run), *(f"{median(name, *run):8.0f} {name}" for name in ("ops_s", "cpu_us", "p99_us", "logins_s")))
+    for workload in ("writes", "reads"):
+        speed = median("ops_s", workload, "on") / median("ops_s", workload, "off")
+        delay = median("p99_us", workload, "flood") / median("p99_us", workload, "on")
+        print(f"{workload} keep {speed:.2f} of their speed with authentication; logins multiply their p99 by {delay:.2f}")
+
+
 def main():
     parser = argparse.ArgumentParser("compare.sh", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("directory", type=pathlib.Path, metavar="DIRECTORY", help="on the disk to measure")
     parser.add_argument("--rounds", type=int, default=5, help="the number of runs for each median (5)")
     parser.add_argument("--seconds", type=float, default=1.5, help="the duration of a run (1.5)")
     parser.add_argument("--clients", type=int, nargs="+", default=[1, 4, 16, 64, 256, 1024])
+    parser.add_argument("--authentication", action="store_true",
+                        help="only print what authentication and a flood of logins cost raftd; takes 2 minutes")
     options = parser.parse_args()
     options.directory.mkdir(parents=True, exist_ok=True)
     tempfile.tempdir = str(options.directory.resolve())
     file_system = output("df", "--output=fstype", options.directory).split()[-1]
     if file_system == "tmpfs":
         sys.exit(f"compare: {options.directory} is in memory: choose a directory on a disk")
+    if options.authentication:
+        return measure_authentication(options)
     commit = subprocess.run(["git", "-C", ROOT, "rev-parse", "--short", "HEAD"], capture_output=True, text=True).stdout
     (options.directory / "comparison.txt").write_text(
         f"Measured on {datetime.date.today()}, commit {commit.strip() or 'unknown'}: medians of {options.rounds} runs of "

@@ -10,7 +10,7 @@ DATA, HEADERS, RESET, SETTINGS, PING, WINDOW, CONTINUATION = 0, 1, 3, 4, 6, 8, 9
 END_STREAM, END_HEADERS = 1, 4
 LARGE = {"key": b"large/", "range_end": b"large0"}  # Four values of 256 KiB.
 # These calls would rightly disturb the honest client, or make the state grow.
-CALLS = [name for name in METHODS if name not in ("MoveLeader", "DeleteRange", "Unlock")]
+CALLS = [name for name in METHODS if name not in ("MoveLeader", "DeleteRange", "Unlock", "AuthEnable")]
 NUMBERS = [0, 1, 2, 3, 100, -1, 2**31, 2**32, 9_000_000_000, 2**63 - 1, -2**63]
 now = time.monotonic
 

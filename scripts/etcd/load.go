@@ -6,12 +6,15 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"math/rand"
+	"net/http"
 	"os"
 	"sort"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -26,6 +29,8 @@ var (
 	pids      = flag.String("pids", "", "their processes, in the same order")
 	clients   = flag.Int("clients", 1, "the number of clients or watchers")
 	duration  = flag.Duration("duration", time.Second, "the time to measure, after a fifth of it as a warm-up")
+	user      = flag.String("user", "", "the user of all clients, whose password is its name")
+	logins    = flag.Int("logins", 0, "the number of further clients that do nothing but log in")
 	value     = strings.Repeat("v", 256)
 	ctx       = context.Background()
 )
@@ -44,7 +49,7 @@ func key(number int) string { return fmt.Sprintf("key-%012d", number) }
 func connect(count int, addresses []string) (connections []*etcd.Client) {
 	for len(connections) < count {
 		address := addresses[len(connections)%len(addresses)]
-		connection, err := etcd.New(etcd.Config{Endpoints: []string{address}})
+		connection, err := etcd.New(etcd.Config{Endpoints: []string{address}, Username: *user, Password: *user})
 		check(err)
 		_, err = connection.Get(ctx, "none")
 		check(err)
@@ -127,6 +132,25 @@ func calls(connections []*etcd.Client) result {
 	return row
 }
 
+// Logs in until the program ends, every second time with a wrong password, and counts the passwords that were checked.
+// After any other answer, such as "too many requests", it waits as etcd's client does before a retry.
+func logIn(address string, checked *int64) {
+	client := http.Client{Transport: &http.Transport{}}
+	for attempt := 0; ; attempt++ {
+		body := fmt.Sprintf(`{"name":%q,"password":%q}`, *user, []string{*user, "wrong"}[attempt%2])
+		reply, err := client.Post("http://"+address+"/v3/auth/authenticate", "application/json", strings.NewReader(body))
+		check(err)
+		text, err := io.ReadAll(reply.Body)
+		check(err)
+		reply.Body.Close()
+		if reply.StatusCode == http.StatusOK || strings.Contains(string(text), "authentication failed") {
+			atomic.AddInt64(checked, 1)
+		} else {
+			time.Sleep(25 * time.Millisecond)
+		}
+	}
+}
+
 // Measures the time from sending a put until the last watcher has its event.
 func watchers(leader *etcd.Client, connections []*etcd.Client) result {
 	var waiting sync.WaitGroup
@@ -183,7 +207,16 @@ func main() {
 	case "fill":
 		row = fill(connect(1, members[:1])[0])
 	case "writes", "reads":
-		row = calls(connect(8, members[:1]))
+		connections := connect(8, members[:1])
+		var checked int64
+		began := time.Now()
+		for client := 0; client < *logins; client++ {
+			go logIn(members[0], &checked)
+		}
+		row = calls(connections)
+		if *logins > 0 {
+			row["logins_s"] = float64(atomic.LoadInt64(&checked)) / time.Since(began).Seconds()
+		}
 	case "watchers":
 		row = watchers(connect(1, members[:1])[0], connect(100, members))
 	case "failover":
