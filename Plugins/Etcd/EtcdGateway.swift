@@ -45,6 +45,12 @@ final class EtcdGateway: Gateway {
         try accept(channel, of: client).servesOnlyPages = true
     }
 
+    func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
+        var client = GatewayClient(role: .read)
+        client.meter = meter
+        try accept(channel, of: client).refusal = .etcd(.permissionDenied, "permission denied: \(reason)")
+    }
+
     @discardableResult
     private func accept(_ channel: any Channel, of client: GatewayClient) throws -> Connection {
         let loop = channel.eventLoop
@@ -53,7 +59,7 @@ final class EtcdGateway: Gateway {
             servers.append(NIOLoopBound(EtcdServer(node, options, on: loop, meter: client.meter), eventLoop: loop))
             return servers[servers.count - 1]
         }
-        return try server.value.accept(channel, as: client.role, usesTLS: client.usesTLS)
+        return try server.value.accept(channel, as: client.role, usesTLS: client.hasCertificate)
     }
 
     /// Keeps this node's addresses in the store, until the task is cancelled.

@@ -57,7 +57,7 @@ struct EtcdTLSTests {
                 node: { id: 1 }
                 storage: { module: memory }
                 members: ["1=unix:member.sock"]
-                gateways: { etcd: { listen: ["tcp:127.0.0.1:\(port)"] } }
+                gateways: { etcd: { listen: ["tcp:127.0.0.1:\(port)"], roles: { client-named: write } } }
                 tls: { certificate: tls/member-1.pem, key: tls/member-1.key, authorities: tls/authorities.pem }
                 """, path: directory.path + "/node.yaml", settings: [], registry: registry)
         let node = try await DaemonNode.start(configuration: configuration, registry: registry, tracer: .silent)
@@ -92,6 +92,15 @@ struct EtcdTLSTests {
         let put = "POST /v3/kv/put HTTP/1.1\r\nContent-Length: 14\r\n\r\n{\"key\":\"YQ==\"}"
         #expect(try await send(put, as: "write").hasPrefix("http/1.1 HTTP/1.1 200"))
         #expect(try await send(put, as: "read").hasPrefix("http/1.1 HTTP/1.1 403"))
+        for name in ["client-named", "client-unknown"] {
+            try certificates.makeKey(name)
+            try certificates.issue(name, uri: "urn:other")
+        }
+        #expect(try await send(put, as: "named").hasPrefix("http/1.1 HTTP/1.1 200"))
+        for request in [put, put.replacing("put", with: "range"), "GET /version HTTP/1.1\r\n\r\n"] {
+            let refusal = try await send(request, as: "unknown")
+            #expect(refusal.contains("\"code\":7") && refusal.contains("add this name to gateways.etcd.roles"))
+        }
         let members = try await send("POST /v3/cluster/member/list HTTP/1.1\r\n\r\n", as: "read", until: "]}")
         #expect(members.contains("https://127.0.0.1:\(port)"))
         // The preface, empty settings, and a ping, whose bytes come back.

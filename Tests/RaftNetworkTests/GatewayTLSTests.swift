@@ -158,6 +158,18 @@ struct GatewayTLSTests {
         }
     }
 
+    @Test("A default role that is set applies in clear text too, and HTTP/1 learns why it is refused (N3)")
+    func defaultRoleInClearText() async throws {
+        try await run(["gateways.echo.allowInsecureTCP=true", "gateways.echo.defaultRole=none"]) { _ in
+            let clear = try await LineConnection(to: SocketAddress(ipAddress: "127.0.0.1", port: port))
+            clear.send("GET / HTTP/1.1")
+            var lines: [String] = []
+            while let line = await clear.next() { lines.append(line) }
+            #expect(lines.first == "HTTP/1.1 403 Forbidden\r")
+            #expect(lines.last?.hasSuffix("change gateways.echo.defaultRole") == true)
+        }
+    }
+
     @Test("A member's certificate names its own hosts, and keeps them when it is renewed")
     func hosts() throws {
         func names(_ option: String) -> Bool {

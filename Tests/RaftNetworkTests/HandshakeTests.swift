@@ -109,7 +109,7 @@ struct HandshakeTests {
     func verified(name: String) async throws {
         let client = try Certificates(Self.files(test, name))
         let logs = try await meet(client)
-        #expect(logs.server == ["\(client.identity)", "hello"])
+        #expect(logs.server == [client.identity?.description ?? "", "hello"])
         #expect(logs.client == ["raft://demo/members/1", "welcome"])
     }
 
@@ -220,13 +220,14 @@ struct HandshakeTests {
             make: {
                 try $0.issue("member-2", uri: "raft://demo/members/2, URI:raft://demo/clients/operate")
                 return "member-2"
-            }, atServer: "has a certificate that names no owner: issue it with one alternative name"),
+            },
+            atServer: "has the certificate “member-2”, which names several owners: issue it with one alternative name"),
         Wrong(
             testDescription: "with an owner in other characters",
             make: {
                 try $0.issue("member-2", uri: "raft://d%65mo/members/2")
                 return "member-2"
-            }, atServer: "has a certificate that names no owner"),
+            }, atServer: "has the certificate “member-2”, which names no owner"),
         Wrong(
             testDescription: "signed by itself",
             make: {

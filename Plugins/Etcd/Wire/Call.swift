@@ -120,6 +120,7 @@ final class Call {
         requiresLeader = head.requiresLeader
         deadline = head.timeout.map { now + $0 }
         if !method.takesStream { incompleteSince = now }
+        if let refusal = connection.refusal { fail(refusal) }
         if connection.servesOnlyPages, (try? route.get())?.isPage != true { fail(EtcdError.cannotServe) }
         if case .failure(let error) = route { fail(error) }
     }

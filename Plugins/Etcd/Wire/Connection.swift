@@ -29,6 +29,8 @@ final class Connection {
     var watchBytes = 0
     /// Whether the client has connected while the gateway was closed. Probes are answered, and calls are refused.
     var servesOnlyPages = false
+    /// The error of all calls, if the daemon has refused the client.
+    var refusal: EtcdError?
 
     private let channel: any Channel
     private var socket: SocketHandler?

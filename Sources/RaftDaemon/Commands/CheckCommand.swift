@@ -12,15 +12,7 @@ struct CheckCommand: DaemonCommand {
 
     func run(in registry: ModuleRegistry) throws {
         var configuration = try options.file.load(registry)
-        let key = configuration.tls?.key ?? ""
-        let isKeyAbsent = key.hasPrefix("/run/credentials/") && access(key, F_OK) != 0
-        try configuration.checkCertificates(withKey: !isKeyAbsent)
-        if isKeyAbsent {
-            configuration.hints.append(
-                ConfigurationHint(
-                    key: "tls.key", isIgnored: false,
-                    message: "the key was not checked, because systemd provides it only while the service runs"))
-        }
+        configuration.hints += try configuration.checkCertificates()
         printText(configuration.report)
     }
 }

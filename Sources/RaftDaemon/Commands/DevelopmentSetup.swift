@@ -109,7 +109,7 @@ final class DevelopmentSetup {
         rows += configuration.clientsListen.map { ("clients", $0) }
         rows += configuration.metricsListen.map { ("page", $0.replacing("tcp:", with: scheme)) }
         for gateway in configuration.listeningGateways {
-            let warning = configuration.tls == nil ? ", open to all users of this host" : ""
+            let warning = gateway.usesTLS ? "" : ", open to all users of this host"
             rows += gateway.listen.map { (gateway.name, $0.hasPrefix("tcp:") ? $0 + warning : $0) }
         }
         rows += omitted

@@ -6,7 +6,9 @@ import RaftTracing
 /// The settings of a gateway for which the daemon listens.
 struct ConfiguredGateway: Sendable {
     /// The settings that each such gateway has, beside its own.
-    static let keys = [
+    static let keys = socketKeys + GatewayRoles.keys
+
+    private static let socketKeys = [
         SettingKey(
             "listen", .addresses, default: [], summary: "The addresses on which the node listens for the gateway"),
         SettingKey(
@@ -16,10 +18,22 @@ struct ConfiguredGateway: Sendable {
         SettingKey(
             "allowInsecureTCP", .boolean, default: false,
             summary: "Serve the gateway over TCP in clear text, also to other hosts, and also if the node has "
-                + "certificates; everybody who can connect has the role operate"),
+                + "certificates; everybody who can connect has defaultRole, or else operate"),
         SettingKey(
             "maximumConnections", .integer(in: 1...1 << 20), default: 4096,
             summary: "The maximum number of connections to the gateway; further ones are closed"),
+        SettingKey(
+            "tls.certificate", .path,
+            summary: "The gateway's own certificate as a PEM file, which needs no URI; if not set, the gateway uses "
+                + "the files of the node"),
+        SettingKey("tls.key", .path, summary: "The private key of the gateway's certificate, as a PEM file"),
+        SettingKey(
+            "tls.authorities", .path,
+            summary: "The certificate authorities of the gateway's clients, as a PEM file; not needed if "
+                + "clientCertificates is none"),
+        SettingKey(
+            "tls.clientCertificates", .choice(ClientCertificates.allCases.map(\.rawValue)), default: "required",
+            summary: "Whether clients need a certificate; optional verifies those that it gets, and none does not ask"),
     ]
 
     let name: String
@@ -30,6 +44,12 @@ struct ConfiguredGateway: Sendable {
     let advertise: [String]
     let allowInsecureTCP: Bool
     let maximumConnections: Int
+    /// The gateway's own files; nil if it uses those of the node.
+    let tls: TLSFiles?
+    /// Whether the TCP addresses have TLS, with either files.
+    let usesTLS: Bool
+    let clientCertificates: ClientCertificates
+    let roles: GatewayRoles
 
     /// Reads the settings of a module. Nil unless the daemon listens for it.
     /// - Parameter members: The addresses at which other members reach the node.
@@ -44,6 +64,12 @@ struct ConfiguredGateway: Sendable {
             given: try settings.list("\(section).advertise"), listening: listen, members: members)
         allowInsecureTCP = try settings.boolean("\(section).allowInsecureTCP")
         maximumConnections = try settings.integer("\(section).maximumConnections")
+        let demand = try settings.text("\(section).tls.clientCertificates")
+        clientCertificates = ClientCertificates(rawValue: demand) ?? .required
+        tls = try settings.tlsFiles(in: "\(section).tls", needsAuthorities: clientCertificates != .none)
+        let hasFiles = tls != nil || settings.isSet("tls.certificate")
+        usesTLS = !allowInsecureTCP && hasFiles
+        roles = try GatewayRoles(section: section, settings)
     }
 
     /// Returns the whole name of one of the gateway's settings.
@@ -58,7 +84,9 @@ struct ConfiguredGateway: Sendable {
         var options = GatewayServer.Options(name: name, addresses: try listen.map { try RaftAddress($0) })
         options.inherited = inherited
         if let meters = context.meters { options.meters = meters }
-        options.listener.sockets.certificates = context.certificates
+        options.roles = roles
+        options.listener.sockets.certificates = context.gatewayCertificates[name] ?? context.certificates
+        options.listener.sockets.clientCertificates = clientCertificates
         options.listener.sockets.allowInsecureTCP = allowInsecureTCP
         options.listener.sockets.maximumConnections = budget.clients(
             wanted: maximumConnections, by: key("maximumConnections"), tracer: context.tracer)

@@ -26,6 +26,15 @@ public protocol Gateway: Sendable {
     /// - Throws: An error to close the channel at once. The daemon logs it.
     func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws
 
+    /// Adds handlers that tell a client why it is refused, and serve none of its calls.
+    ///
+    /// The daemon calls it in place of ``configure(_:for:)`` for a client without a role, or with a revoked key, and
+    /// closes the channel after two seconds. By default HTTP/1 gets 403 with the reason, and any other client gets no
+    /// byte.
+    /// - Parameter reason: One line with the cause and the way out, such as the setting that would admit the client.
+    /// - Throws: An error to close the channel at once. The daemon logs it.
+    func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws
+
     /// Does the gateway's work in the background. Default: nothing.
     ///
     /// It starts when the node serves, and may return at any time. When the daemon stops, its task first gets a
@@ -39,26 +48,36 @@ extension Gateway {
     public func run() async throws {}
 
     public func configureWhileClosed(_ channel: any Channel, for client: GatewayClient) throws {
-        try channel.pipeline.syncOperations.addHandler(UnavailableHandler())
+        try channel.pipeline.syncOperations.addHandler(RefusalHandler(status: "503 Service Unavailable"))
+    }
+
+    public func configureForRefusal(_ channel: any Channel, reason: String, meter: GatewayMeter) throws {
+        try channel.pipeline.syncOperations.addHandler(RefusalHandler(status: "403 Forbidden", body: reason + "\n"))
     }
 }
 
 /// The client of one connection to a gateway.
 public struct GatewayClient: Sendable {
-    /// The role in the client's certificate; `operate` without TLS. The gateway must check it for each request.
+    /// The client's role, from its certificate or the settings. The gateway must check it for each request.
     public var role: ClientRole
     /// The one of ``Gateway/applicationProtocols`` that TLS has chosen. Nil without TLS, and if the client has offered
     /// none of them.
     public var applicationProtocol: String?
     /// The meter for the client's calls. All connections of an event loop have the same one.
     public var meter = GatewayMeter()
-    /// Whether the connection has TLS. If not, a gateway that speaks HTTP must refuse each request with an `Origin`.
-    public var usesTLS: Bool
+    /// Whether the client has a verified certificate. If not, a gateway that speaks HTTP must refuse each request with
+    /// an `Origin`.
+    public var hasCertificate: Bool
+    /// The common name in the client's verified certificate; nil if there is none.
+    public var commonName: String?
 
     /// Creates a client, for example to test a gateway with an `EmbeddedChannel`.
-    public init(role: ClientRole, applicationProtocol: String? = nil, usesTLS: Bool = false) {
+    public init(
+        role: ClientRole, applicationProtocol: String? = nil, hasCertificate: Bool = false, commonName: String? = nil
+    ) {
         self.role = role
         self.applicationProtocol = applicationProtocol
-        self.usesTLS = usesTLS
+        self.hasCertificate = hasCertificate
+        self.commonName = commonName
     }
 }

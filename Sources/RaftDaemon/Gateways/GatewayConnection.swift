@@ -2,7 +2,8 @@ import NIOCore
 import RaftNetwork
 
 /// The handler in front of those of a gateway. It asks them to finish when the daemon stops or has new certificates,
-/// and when the gateway closes. It also ends the connection of a member that was removed (rule N3).
+/// and when the gateway closes. It also ends the connection of a member that was removed, and of a client whose
+/// role has changed (rule N3).
 final class GatewayConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -13,9 +14,15 @@ final class GatewayConnection: ChannelDuplexHandler {
         let timeout: TimeAmount
     }
 
+    /// The user event that tells of new settings for roles.
+    struct RolesChanged: Sendable {
+        let roles: GatewayRoles
+    }
+
     private enum Phase { case open, quiescing, refused }
 
     private let connection: Listener.Connection
+    private let decision: GatewayRoles.Decision
     /// The owner of the client's certificate, if that is a member.
     private let member: CertifiedIdentity?
     private let admit: @Sendable (CertifiedIdentity) -> String?
@@ -23,13 +30,21 @@ final class GatewayConnection: ChannelDuplexHandler {
     private var hasDeadline = false
 
     /// - Parameter admit: Returns why the owner of a certificate may not be a client, or nil.
-    init(_ connection: Listener.Connection, admit: @escaping @Sendable (CertifiedIdentity) -> String?) {
+    init(
+        _ connection: Listener.Connection, decision: GatewayRoles.Decision,
+        admit: @escaping @Sendable (CertifiedIdentity) -> String?
+    ) {
         self.connection = connection
+        self.decision = decision
         self.admit = admit
         member = connection.owner?.member == nil ? nil : connection.owner
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if let changed = event as? RolesChanged {
+            guard changed.roles.decide(on: connection) != decision else { return }
+            return refuse("a reload has changed its role, so it must connect again")
+        }
         let isReplaced = if case .replaced? = event as? CertificateEvent { true } else { false }
         if let closed = event as? GatewayClosed { close(after: closed.timeout) }
         guard isReplaced || event is ChannelShouldQuiesceEvent || event is GatewayClosed else {

@@ -20,22 +20,27 @@ public final class GatewayServer: Service {
         var inherited: [RaftAddress: CInt] = [:]
         var listener: Listener.Options
         var meters: GatewayMeters
+        var roles: GatewayRoles
 
         init(name: String, addresses: [RaftAddress]) {
             self.name = name
             self.addresses = addresses
             meters = GatewayMeters(of: name)
+            roles = GatewayRoles(section: "gateways.\(name)")
             listener = Listener.Options(
                 names: ("a client of gateway \(name)", "clients of gateway \(name)"),
                 overflow: .refuse(advice: "raise gateways.\(name).maximumConnections"))
             listener.sockets.maximumConnections = 512
             listener.sockets.allowsLoopback = true
             listener.sockets.isPaused = true
+            listener.sockets.defersAdmission = true
         }
     }
 
     /// The longest life of a connection while the gateway is closed. Its requests may wait for a disk that hangs.
     private static let timeoutWhileClosed = TimeAmount.seconds(2)
+    /// The time in which a refused client can learn the reason.
+    private static let timeoutOfRefusal = TimeAmount.seconds(2)
 
     /// One thread for each gateway, by name, so that a gateway delays neither the heartbeats nor another gateway.
     ///
@@ -49,6 +54,7 @@ public final class GatewayServer: Service {
     private let listener: Listener
     private let hasListened = Atomic<Bool>(false)
     private let isOpen = Atomic<Bool>(true)
+    private let roles: Mutex<GatewayRoles>
 
     /// Creates a server without TLS, for tests of a gateway.
     /// - Parameters:
@@ -66,6 +72,7 @@ public final class GatewayServer: Service {
     init(_ gateway: any Gateway, _ options: Options) {
         var options = options
         options.listener.sockets.applicationProtocols = ApplicationProtocols(gateway.applicationProtocols)
+        roles = Mutex(options.roles)
         self.gateway = gateway
         self.options = options
         eventLoop = Self.threads.withLock { [name = options.name] threads in
@@ -89,25 +96,44 @@ public final class GatewayServer: Service {
     }
 
     private func configure(_ connection: Listener.Connection) throws {
-        let usesTLS = connection.owner != nil
-        if !usesTLS {
-            try connection.channel.pipeline.syncOperations.addHandler(WebPageGuard { connection.logRefusal($0) })
-        }
-        let handler = GatewayConnection(connection, admit: options.listener.sockets.admit)
-        try connection.channel.pipeline.syncOperations.addHandler(handler)
-        guard let role = connection.role else { return handler.refuse("the client has no certificate") }
+        let channel = connection.channel
+        let decision = roles.withLock { $0 }.decide(on: connection)
+        let handler = GatewayConnection(connection, decision: decision, admit: options.listener.sockets.admit)
+        try channel.pipeline.syncOperations.addHandler(handler)
         do {
-            var client = GatewayClient(
-                role: role, applicationProtocol: connection.applicationProtocol, usesTLS: usesTLS)
-            client.meter = options.meters.addConnection(connection.channel)
+            let meter = options.meters.addConnection(channel)
+            var client: GatewayClient
+            switch decision {
+            case .admit(let role):
+                client = GatewayClient(role: role, applicationProtocol: connection.applicationProtocol)
+            case .refuse(let reason):
+                connection.logRefusal("\(channel.remoteAddress?.ipAddress ?? "it") \(reason)")
+                handler.close(after: Self.timeoutOfRefusal)
+                return try gateway.configureForRefusal(channel, reason: "this client \(reason)", meter: meter)
+            }
+            client.meter = meter
+            if case .certified(let name, _, _) = connection.tlsClient {
+                client.hasCertificate = true
+                client.commonName = name
+            } else {
+                let webPages = WebPageGuard { connection.logRefusal($0) }
+                try channel.pipeline.syncOperations.addHandler(webPages, position: .before(handler))
+            }
             guard isOpen.load(ordering: .sequentiallyConsistent) else {
                 handler.close(after: Self.timeoutWhileClosed)
-                return try gateway.configureWhileClosed(connection.channel, for: client)
+                return try gateway.configureWhileClosed(channel, for: client)
             }
-            try gateway.configure(connection.channel, for: client)
+            try gateway.configure(channel, for: client)
         } catch {
             handler.refuse("\(error)".onOneLine)
         }
+    }
+
+    /// Replaces the roles, and closes each connection whose client has another role now.
+    func setRoles(_ new: GatewayRoles) {
+        guard roles.withLock({ exchange(&$0, with: new) }) != new else { return }
+        let event = GatewayConnection.RolesChanged(roles: new)
+        for channel in listener.channels { channel.pipeline.fireUserInboundEventTriggered(event) }
     }
 
     /// Serves clients, and runs the gateway's work in the background.

@@ -33,6 +33,11 @@ struct NodeGateways: Sendable {
         }
     }
 
+    /// Returns the server of a gateway; nil unless the daemon listens for it.
+    func server(named name: String) -> GatewayServer? {
+        services.first { $0.availability.name == name }?.service as? GatewayServer
+    }
+
     /// Adds the metrics of the gateways to those of the node.
     func publishMetrics(in metrics: NodeMetrics) {
         for (meters, hasListener) in meters { metrics.addSource { meters.add(to: &$0, withConnections: hasListener) } }

@@ -1,10 +1,10 @@
 import NIOCore
 
-/// The handler that refuses a connection in clear text if it begins with the request of a web page (rule N3).
+/// The handler that refuses a client without a certificate if it begins with the request of a web page (rule N3).
 ///
 /// Any page can make a browser send a request to a port on loopback. A gateway that does not speak HTTP could take the
 /// body for its own commands, so this handler stands in front of every gateway. It keeps and delays no bytes, and
-/// leaves the pipeline after the first head, or as soon as the bytes are not HTTP/1. Browsers use HTTP/2 only with TLS.
+/// leaves the pipeline after the first head, or as soon as the bytes are not HTTP/1. HTTP/2 is left to the gateway.
 final class WebPageGuard: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
@@ -19,7 +19,7 @@ final class WebPageGuard: ChannelInboundHandler, RemovableChannelHandler {
 
     private static let version = Array("HTTP/1.".utf8)
     private static let origin = Array("origin:".utf8)
-    private static let reason = "the request has the header Origin: without TLS, web pages may not use this gateway"
+    private static let reason = "the request has the header Origin: web pages need a client certificate here"
 
     private let logRefusal: (String) -> Void
     private var phase = Phase.method

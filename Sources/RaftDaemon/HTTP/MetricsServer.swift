@@ -31,7 +31,7 @@ package final class MetricsServer: Sendable {
         options.sockets.allowInsecureTCP = limits.allowInsecureTCP
         options.sockets.allowsLoopback = true
         // An orchestrator has no certificate for its probes. Each other request is checked.
-        options.sockets.allowsAnonymous = true
+        options.sockets.clientCertificates = .optional
         options.sockets.waitsForFirstBytes = true
         options.sockets.maximumConnections = limits.maximumConnections
         options.sockets.tracer = tracer

@@ -15,6 +15,8 @@ public struct ModuleContext: Sendable {
     public internal(set) var inheritedSockets: [RaftAddress: Int32] = [:]
     /// The certificates of this node, for connections over TCP. Nil while settings are only checked.
     package internal(set) var certificates: Certificates?
+    /// The certificates of the gateways that have their own, by the name of the gateway.
+    var gatewayCertificates: [String: Certificates] = [:]
     /// The meters of this gateway; nil for other modules, and while settings are only checked.
     var meters: GatewayMeters?
     package let configuration: NodeConfiguration
@@ -52,7 +54,7 @@ public struct ModuleContext: Sendable {
     /// The meter for the calls of a gateway with its own sockets. Other gateways use ``GatewayClient/meter``.
     public var gatewayMeter: GatewayMeter { meters?.meter(on: nil) ?? GatewayMeter() }
     /// Whether clients reach this gateway with TLS at its TCP addresses; false for other modules.
-    public var gatewayUsesTLS: Bool { configuration.tls != nil && gateway?.allowInsecureTCP == false }
+    public var gatewayUsesTLS: Bool { gateway?.usesTLS ?? false }
     /// Whether this gateway should take calls now. False if the node is removed, or cannot serve while another one can.
     ///
     /// The daemon closes a ``Gateway`` itself. A service with its own sockets must refuse calls, and end its streams.

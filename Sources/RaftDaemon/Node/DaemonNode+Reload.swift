@@ -39,30 +39,40 @@ extension DaemonNode {
         reporter.reload()
         var outcome = Reload()
         do {
-            outcome = adopt(try load())
+            outcome = try adopt(load())
             tracer.notice(.configurationReloaded, "\(outcome)", fields: [])
         } catch {
             outcome.refusal = "\(error)".onOneLine
             tracer.error(.configurationRefused, "\(outcome)", fields: [.reason("\(error)".onOneLine)])
         }
         var problems = outcome.refusal.map { ["settings not reloaded: \($0)"] } ?? []
-        do {
-            _ = try certificates?.reload()
-        } catch {
-            problems.append("certificates not reloaded: \(error.message)")
-            tracer.error(
-                .certificatesRefused, "the old certificates stay in use: \(error)", fields: [.reason(error.message)])
+        for each in certificates {
+            do {
+                try each.reload()
+            } catch {
+                problems.append("certificates not reloaded: \(error.message)")
+                tracer.error(
+                    .certificatesRefused, "the old certificates stay in use: \(error)", fields: [.reason(error.message)]
+                )
+            }
         }
         reporter.reloaded(problems.joined(separator: "; "))
         return outcome
     }
 
-    private func adopt(_ new: NodeConfiguration) -> Reload {
+    private func adopt(_ new: NodeConfiguration) throws -> Reload {
+        let revoked = Set(try new.settings.list("tls.revokedKeys").compactMap { KeyFingerprint($0) })
+        var changeable = Self.changeable
+        for gateway in new.listeningGateways {
+            guard let server = gateways.server(named: gateway.name) else { continue }
+            server.setRoles(gateway.roles)
+            changeable += GatewayRoles.keys.map { gateway.key($0.name) }
+        }
         var outcome = Reload()
         let former = configuration.settings
         for key in former.table.keys {
             let value = new.settings.value(key.name)
-            if Self.changeable.contains(key.name) {
+            if changeable.contains(key.name) {
                 if value != former.value(key.name) { outcome.adopted.append(key.name) }
             } else if value != initialSettings.value(key.name) {
                 // Compared with the first settings, so that each reload reports the key until the node restarts.
@@ -75,7 +85,7 @@ extension DaemonNode {
             for each in new.traceModules { tracer.setLevel(each.level, of: each.module) }
             service.clients.keepTraceLevels()
         }
-        if let tls = new.tls { certificates?.revoke(Set(tls.revokedKeys.compactMap { KeyFingerprint($0) })) }
+        for each in certificates { each.revoke(revoked) }
         service.handoverTimeout.withLock { $0 = .nanoseconds(new.handover) }
         service.clients.change(
             maximumConnections: Self.maximumClients(new, tracer: tracer),

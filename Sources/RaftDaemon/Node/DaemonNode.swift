@@ -25,8 +25,8 @@ package final class DaemonNode: Service {
     let service: RaftService<AnyStateMachine>
     let tracer: RaftTracer
     let reporter: ServiceReporter
-    /// The certificates for connections over TCP; nil if the settings have none.
-    let certificates: Certificates?
+    /// The certificates of the node, if it has any, and those of its gateways.
+    let certificates: [Certificates]
     /// The settings with which the node was started.
     let initialSettings: ConfigurationSettings
     private let servers: Servers
@@ -40,7 +40,8 @@ package final class DaemonNode: Service {
         current = Mutex(context.configuration)
         initialSettings = context.configuration.settings
         tracer = context.tracer
-        certificates = context.certificates
+        let ofGateways = context.configuration.gateways.map { context.gatewayCertificates[$0] }
+        certificates = ([context.certificates] + ofGateways).compactMap { $0 }
         self.raft = raft
         self.service = service
         self.servers = servers
@@ -50,6 +51,7 @@ package final class DaemonNode: Service {
     }
 
     var metrics: NodeMetrics { service.metrics }
+    var gateways: NodeGateways { servers.gateways }
 
     func adopt(_ change: (inout NodeConfiguration) -> Void) { current.withLock { change(&$0) } }
 
@@ -101,6 +103,8 @@ package final class DaemonNode: Service {
         let inherited = try InheritedSockets(service.sockets, configuration)
         context.inheritedSockets = inherited.peers
         context.certificates = try configuration.loadCertificates(tracer: tracer)
+        context.gatewayCertificates = try configuration.loadGatewayCertificates(
+            node: context.certificates, tracer: tracer)
         let machineModule = try registry.machine(configuration.machineModule)
         let machine = try machineModule.make(context)
         let storage = marked(try registry.storage(configuration.storageModule).make(context), configuration)
@@ -137,6 +141,7 @@ package final class DaemonNode: Service {
             try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)
             servers.metrics?.serve(MetricsSource(raftService, of: raft))
             servers.gateways.publishMetrics(in: raftService.metrics)
+            for each in context.gatewayCertificates.values { raftService.metrics.reportExpiry(of: each) }
             raftService.metrics.addSource { $0.addProcess() }
             return DaemonNode(
                 context, raft: raft, service: raftService, servers: servers, reporter: reporter, threads: threads)

@@ -129,6 +129,18 @@ extension ConfigurationSource {
                 origins.append(place)
             }
             return Entry(value: .list(texts), origin: origin, elements: origins)
+        case (.mapping(let mapping), .list) where key.type.isMapping:
+            var elements: [Yams.Node] = []
+            for (nameNode, valueNode) in mapping {
+                guard case .scalar(var element) = nameNode, case .scalar(let value) = valueNode else {
+                    throw wrong("an element is not text", at: Self.origin(nameNode, path))
+                }
+                element.string += "=" + value.string
+                elements.append(.scalar(element))
+            }
+            var list = try entry(.sequence(.init(elements)), key: key, path: path)
+            list.origin = origin
+            return list
         case (.scalar(let scalar), .list):
             throw wrong(isNull(node) ? "has no value" : "“\(scalar.string)” is not a list: write it in [ ]")
         case (.sequence, _): throw wrong("is a list, but must be one value")

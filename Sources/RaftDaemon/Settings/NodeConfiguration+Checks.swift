@@ -1,5 +1,6 @@
 import RaftCore
 import RaftMembership
+import RaftNetwork
 
 extension NodeConfiguration {
     /// Checks values that depend on each other.
@@ -96,9 +97,14 @@ extension NodeConfiguration {
                     gateway.key("listen"),
                     "is empty, and clients could not reach the gateway: add an address such as tcp:127.0.0.1:7300")
             }
+            if gateway.allowInsecureTCP, gateway.tls != nil {
+                throw ConfigurationProblem(
+                    gateway.key("allowInsecureTCP"),
+                    "is true, so \(gateway.key("tls")) would not be used: remove one of them")
+            }
             try checkListener(
                 gateway.key("listen"), addresses: gateway.listen,
-                isTCPAllowed: { $0.isLoopback || gateway.allowInsecureTCP || tls != nil },
+                isTCPAllowed: { $0.isLoopback || gateway.allowInsecureTCP || gateway.usesTLS },
                 lets: "read and change everything", allowedBy: gateway.key("allowInsecureTCP"),
                 others: others.map { ($0, $1, "gateway \(gateway.name) needs") })
             others.append((gateway.listen, "gateway \(gateway.name)"))
@@ -178,8 +184,18 @@ extension NodeConfiguration {
                     "is open to other hosts, but clients there do not learn this node's address: set "
                         + gateway.key("advertise"))
             }
-            if tls == nil, !gateway.allowInsecureTCP, gateway.listen.contains(where: { $0.hasPrefix("tcp:") }) {
+            if !gateway.usesTLS, !gateway.allowInsecureTCP, gateway.listen.contains(where: { $0.hasPrefix("tcp:") }) {
                 add(gateway.key("listen"), "is TCP in clear text: any user of this host can read and change everything")
+            }
+            if gateway.roles.hasNames, !gateway.usesTLS || gateway.clientCertificates == .none {
+                add(gateway.key("roles"), isIgnored: true, "has no effect: the gateway asks for no certificates")
+            }
+            if gateway.usesTLS, gateway.clientCertificates != .required {
+                let outcome = gateway.roles.defaultRole.map { "has the role \($0)" }
+                add(
+                    gateway.key("tls.clientCertificates"),
+                    "is \(gateway.clientCertificates): anybody who connects without a certificate "
+                        + (outcome ?? "is refused, unless you set \(gateway.key("defaultRole"))"))
             }
         }
         if tls != nil {
@@ -188,7 +204,7 @@ extension NodeConfiguration {
             where settings.value(key) == .boolean(true) {
                 add(key, "is true: these connections are in clear text over TCP, although the node has certificates")
             }
-        } else if settings.isSet("tls.revokedKeys") {
+        } else if settings.isSet("tls.revokedKeys"), listeningGateways.allSatisfy({ $0.tls == nil }) {
             add("tls.revokedKeys", isIgnored: true, "has no effect: the node has no certificates")
         }
         if storageModule == "memory" {

@@ -1,6 +1,5 @@
 package import RaftCore
 package import RaftMembership
-import RaftNetwork
 package import RaftTracing
 
 /// The settings of a node. They are checked completely before the node opens any file or socket.
@@ -139,7 +138,7 @@ extension NodeConfiguration {
         metricsAllowInsecureTCP = try settings.boolean("metrics.allowInsecureTCP")
         metricsHosts = try settings.list("metrics.hosts")
         metricsInterval = try settings.duration("metrics.interval")
-        tls = try Self.tls(settings)
+        tls = try settings.tlsFiles(in: "tls")
         tlsMaximumAge = try settings.duration("tls.maximumAge")
         machineModule = try settings.text("machine.module")
         gateways = registry.modules.filter { $0.kind == .gateway && settings.hasSection($0.section) }.map(\.name)
@@ -181,52 +180,6 @@ extension NodeConfiguration {
             throw ConfigurationError("\(error)")
         }
         hints = makeHints()
-    }
-
-    /// Loads the certificates of this node; nil if the settings have none. The files need not be readable for commands
-    /// that do not connect, so this is not a part of reading the settings.
-    /// - Throws: `ConfigurationError` if a file cannot be used, or does not belong to this node.
-    func loadCertificates(tracer: RaftTracer = .silent) throws(ConfigurationError) -> Certificates? {
-        guard let tls else { return nil }
-        do throws(TransportError) {
-            let certificates = try Certificates(
-                tls, maximumAge: .nanoseconds(Int64(tlsMaximumAge)), tracer: tracer)
-            try certificates.require(.member(id, cluster: cluster))
-            return certificates
-        } catch {
-            throw settings.error(ConfigurationProblem("tls.certificate", error.message))
-        }
-    }
-
-    /// Checks that this node could connect with its certificates now, if the settings have any.
-    /// - Parameter withKey: Whether to read the private key.
-    func checkCertificates(withKey: Bool = true) throws(ConfigurationError) {
-        guard let tls else { return }
-        do throws(TransportError) {
-            try Certificates.check(tls, of: .member(id, cluster: cluster), withKey: withKey)
-        } catch {
-            throw settings.error(ConfigurationProblem("tls.certificate", error.message))
-        }
-    }
-
-    private static func tls(_ settings: ConfigurationSettings) throws(ConfigurationError) -> TLSFiles? {
-        let keys = ["tls.certificate", "tls.key", "tls.authorities"]
-        guard let given = keys.first(where: { settings.isSet($0) }) else { return nil }
-        func complain(_ message: String) -> ConfigurationError {
-            settings.error(ConfigurationProblem(given, message))
-        }
-        if let missing = keys.first(where: { !settings.isSet($0) }) {
-            throw complain("is given, but \(missing) is not: set \(keys.joined(separator: ", ")), or none of them")
-        }
-        #if TLS
-        return TLSFiles(
-            certificate: try settings.text(keys[0]), key: try settings.text(keys[1]),
-            authorities: try settings.text(keys[2]), revokedKeys: try settings.list("tls.revokedKeys"))
-        #else
-        throw complain(
-            "cannot be used, as this program was built without TLS: build it with --traits default,TLS, or install "
-                + "the package, which has TLS")
-        #endif
     }
 
     private static func raft(_ settings: ConfigurationSettings) throws(ConfigurationError) -> RaftOptions {

@@ -14,6 +14,8 @@ public struct SettingType: Sendable {
     let problem: @Sendable (String) -> String?
     /// Returns the path at the end of a text, or of one element of a list; nil if there is none.
     let path: @Sendable (String) -> Substring?
+    /// Whether a file may write the list `[NAME=VALUE]` as `{ NAME: VALUE }`.
+    private(set) var isMapping = false
 
     private init(
         _ shape: Shape, accepted: String, path: @escaping @Sendable (String) -> Substring? = { _ in nil },
@@ -113,6 +115,13 @@ public struct SettingType: Sendable {
         _ accepted: String, element: @escaping @Sendable (String) -> String?
     ) -> SettingType {
         SettingType(.list, accepted: accepted, problem: element)
+    }
+
+    /// A list of `NAME=VALUE`, which a file may also write as a mapping.
+    static func mapping(_ accepted: String, element: @escaping @Sendable (String) -> String?) -> SettingType {
+        var type = list(accepted, element: element)
+        type.isMapping = true
+        return type
     }
 
     /// A list whose elements may end in a path.

@@ -8,10 +8,12 @@ extension Listener {
         /// The address to which the client has connected.
         package let address: String
         let listener: Listener
-        /// The owner of the client's certificate. Nil without TLS, and for an anonymous client.
+        /// The owner of the client's certificate. Nil without a certificate whose URI counts.
         package internal(set) var owner: CertifiedIdentity?
-        /// The role of the client. Nil for an anonymous client, which has used TLS without a certificate.
+        /// The role of the client. Nil if the protocol must decide on ``tlsClient``.
         package internal(set) var role: ClientRole?
+        /// The client, if TLS has left its admission to the protocol.
+        package internal(set) var tlsClient: TLSClient?
         /// The protocol that ALPN has chosen, if any.
         package internal(set) var applicationProtocol: String?
 
@@ -49,7 +51,9 @@ final class ClientIdentifier: ChannelInboundHandler, RemovableChannelHandler {
         if case .verified(let owner)? = event as? CertificateEvent {
             connection.owner = owner
             handOver(context, as: owner.role)
-        } else if event is AnonymousClient {
+        } else if let client = event as? TLSClient {
+            connection.tlsClient = client
+            if case .certified(_, let owner, _) = client { connection.owner = owner }
             handOver(context, as: nil)
         } else if let negotiated = event as? NegotiatedProtocol {
             connection.applicationProtocol = negotiated.name

@@ -15,8 +15,10 @@ package enum SocketListener {
         package var allowsLoopback = false
         /// The protocols that TLS offers with ALPN, each of 1 to 255 bytes. The channel gets `NegotiatedProtocol`.
         package var applicationProtocols: ApplicationProtocols?
-        /// Whether TLS accepts a process without a certificate. Its channel gets no `CertificateEvent.verified`.
-        package var allowsAnonymous = false
+        /// Whether TLS asks for certificates. The channel of a process without one gets `TLSClient.anonymous`.
+        package var clientCertificates = ClientCertificates.required
+        /// Whether the protocol decides on each client that completes the handshake. The channel gets a `TLSClient`.
+        package var defersAdmission = false
         /// Whether a TCP connection waits in the kernel until its first bytes arrive, for some seconds at most. It
         /// then needs no slot while it is silent. Only for protocols in which the client speaks first.
         package var waitsForFirstBytes = false
@@ -75,8 +77,8 @@ package enum SocketListener {
         let tls = options.certificates(for: address).map {
             TLSListener(
                 $0, maximumHandshakes: min(256, max(1, options.maximumConnections / 4)),
-                applicationProtocols: options.applicationProtocols, allowsAnonymous: options.allowsAnonymous,
-                admit: options.admit, refused: refused)
+                applicationProtocols: options.applicationProtocols, clientCertificates: options.clientCertificates,
+                defersAdmission: options.defersAdmission, admit: options.admit, refused: refused)
         }
         let (descriptor, file) = try open(address, options)
         // Not left to NIO, which on an error does not give the descriptor back. An inherited socket is listened on

@@ -6,8 +6,8 @@ import X509
 
 /// The fields of a certificate, which need not be trusted.
 ///
-/// They serve to find the path, to revoke keys, and to explain a refusal. BoringSSL alone verifies, so an extension
-/// that swift-certificates cannot decode counts as absent.
+/// They serve to find the path, to revoke keys, and to explain a refusal. BoringSSL verifies each path, so an
+/// extension that swift-certificates cannot decode counts as absent.
 struct CertificateFields: Equatable, Sendable {
     /// The signed part of a certificate (RFC 5280, section 4.1).
     ///
@@ -76,8 +76,8 @@ struct CertificateFields: Equatable, Sendable {
     let certificate: NIOSSLCertificate
     /// The certificate in the format DER.
     let bytes: [UInt8]
-    /// Nil unless exactly one alternative name of the subject names an owner.
-    let identity: CertifiedIdentity?
+    /// The owners that the alternative names of the subject name.
+    private let owners: [CertifiedIdentity]
     /// Seconds since 1970.
     let notBefore: Int64
     let notAfter: Int64
@@ -87,9 +87,8 @@ struct CertificateFields: Equatable, Sendable {
     init(_ certificate: NIOSSLCertificate) {
         self.certificate = certificate
         bytes = (try? certificate.toDERBytes()) ?? []
-        let owners = certificate._subjectAlternativeNames().filter { $0.nameType == .uri }
+        owners = certificate._subjectAlternativeNames().filter { $0.nameType == .uri }
             .compactMap { CertifiedIdentity(uri: String(decoding: $0.contents, as: UTF8.self)) }
-        identity = owners.count == 1 ? owners[0] : nil
         notBefore = Int64(certificate.notValidBefore)
         notAfter = Int64(certificate.notValidAfter)
         body = Body(bytes)
@@ -101,6 +100,25 @@ struct CertificateFields: Equatable, Sendable {
     var issuer: ArraySlice<UInt8>? { body?.issuer }
     var subject: ArraySlice<UInt8>? { body?.subject }
     var key: ArraySlice<UInt8>? { body?.key }
+
+    /// The owner; nil unless the certificate names exactly one.
+    var identity: CertifiedIdentity? { owners.count == 1 ? owners[0] : nil }
+
+    /// The reason why ``identity`` is nil, as the end of a sentence after “which”.
+    var lackOfIdentity: String {
+        "names \(owners.isEmpty ? "no owner" : "several owners"): issue it with one alternative name such as "
+            + "URI:raft://CLUSTER/members/1 or URI:raft://CLUSTER/clients/write"
+    }
+
+    /// The common name of the subject; of several the last one, as in etcd. Nil if it is empty or not in UTF-8.
+    var commonName: String? {
+        // The bytes of a name in UTF-16 could spell another name.
+        let types: [ASN1Identifier] = [.utf8String, .printableString, .ia5String, .teletexString]
+        guard let value = Self.commonName(among: Self.attributes(of: subject)), types.contains(value.identifier),
+            let bytes = value.bytes, !bytes.isEmpty
+        else { return nil }
+        return String(validating: bytes, as: UTF8.self)
+    }
 
     /// The DNS names among the subject's alternative names.
     var hostNames: [String] {
@@ -153,6 +171,15 @@ struct CertificateFields: Equatable, Sendable {
         return named == id.keyIdentifier
     }
 
+    /// Returns whether `other` has signed this certificate. False also for a signature that swift-certificates cannot
+    /// check, such as RSA-PSS.
+    func isSigned(by other: CertificateFields) -> Bool {
+        guard namesKey(of: other), let signed = try? Certificate(derEncoded: bytes),
+            let signer = try? Certificate(derEncoded: other.bytes)
+        else { return false }
+        return signer.publicKey.isValidSignature(signed.signature, for: signed)
+    }
+
     var isSelfSigned: Bool { names(issuer: self) }
 
     // MARK: Uses
@@ -203,13 +230,21 @@ struct CertificateFields: Equatable, Sendable {
 
     /// Returns the common name in the name of a subject or an issuer, in quotes, and safe for one line of a log.
     static func quoted(_ name: ArraySlice<UInt8>?) -> String {
-        // `DistinguishedName` has no text for a T61String, or for a PrintableString with a character such as “_”.
-        let attributes = (try? DER.parse(name ?? []))?.children.flatMap(\.children).map(\.children) ?? []
-        let common = attributes.last { parts in
-            parts.first.flatMap { try? ASN1ObjectIdentifier(derEncoded: $0) } == .RDNAttributeType.commonName
-        }
-        let text = (common ?? attributes.last)?.last?.bytes ?? []
+        let attributes = attributes(of: name)
+        let text = (commonName(among: attributes) ?? attributes.last?.last)?.bytes ?? []
         return "“\(EscapedText.line(String(decoding: text.prefix(64), as: UTF8.self)))”"
+    }
+
+    /// Returns the type and the value of each part of a name.
+    private static func attributes(of name: ArraySlice<UInt8>?) -> [[ASN1Node]] {
+        // `DistinguishedName` has no text for a T61String, or for a PrintableString with a character such as “_”.
+        (try? DER.parse(name ?? []))?.children.flatMap(\.children).map(\.children) ?? []
+    }
+
+    private static func commonName(among attributes: [[ASN1Node]]) -> ASN1Node? {
+        attributes.last { parts in
+            parts.first.flatMap { try? ASN1ObjectIdentifier(derEncoded: $0) } == .RDNAttributeType.commonName
+        }?.last
     }
 
     static func date(_ seconds: Int64) -> String {
@@ -220,7 +255,7 @@ struct CertificateFields: Equatable, Sendable {
 }
 
 extension CertificateFields: CustomStringConvertible {
-    var description: String { identity.map { "the certificate of \($0)" } ?? "a certificate that names no owner" }
+    var description: String { identity.map { "the certificate of \($0)" } ?? "the certificate \(Self.quoted(subject))" }
 }
 
 extension ASN1Node {

@@ -38,6 +38,22 @@ struct CertificatePath: Sendable {
             of: top, "encodes the name of its issuer differently from \(authorities.file): issue it again")
     }
 
+    /// Whether a path that was found by names alone is the true one. Two authorities can have the same name.
+    var isProven: Bool { gap == nil && issuers.first.map { leaf.isSigned(by: $0) } != false }
+
+    /// Returns the path from the same certificate to one of other authorities; nil unless signatures prove it.
+    func path(to others: Authorities) -> CertificatePath? {
+        var proven: [CertificateFields] = []
+        for certificate in [leaf] + issuers {
+            guard proven.first?.isSigned(by: certificate) != false else { return nil }
+            proven.insert(certificate, at: 0)
+            if let signer = others.certificates.first(where: { $0.isAuthority && certificate.isSigned(by: $0) }) {
+                return CertificatePath(leaf, verified: [signer] + proven, others)
+            }
+        }
+        return nil
+    }
+
     /// A refusal if an intermediate authority cannot be used by clients, or nil. A trial without the private key
     /// ends before that is verified.
     var defectForClients: String? {

@@ -4,7 +4,7 @@ import RaftPlatform
 package import RaftTracing
 import Synchronization
 
-/// The certificates that this process uses for all its TLS connections.
+/// The certificates that this process uses for its TLS connections, or for those of one gateway.
 ///
 /// Looks at the files every minute, on a thread of its own, and loads them when they have changed. New connections use
 /// the new certificates at once. Older ones get the event ``CertificateEvent/replaced(closesIn:)``, and are closed when
@@ -14,6 +14,17 @@ import Synchronization
 /// Logs that certificates were replaced or cannot be loaded, and 30, 7 and 1 days before a
 /// certificate expires that is in use. May be used from any thread.
 package final class Certificates: Sendable {
+    /// The connections that a set of files is for.
+    package enum Use: Sendable {
+        /// Those of a member or a client, whom the certificate names by a URI.
+        case cluster
+        /// Those that a gateway accepts, also with TLS 1.2. The certificate needs no URI. That of a client counts only
+        /// if an authority of `node` has issued it.
+        case gateway(node: Certificates?)
+
+        var isGateway: Bool { if case .gateway = self { true } else { false } }
+    }
+
     private struct State {
         var loaded: LoadedCertificates
         /// The number of times that other files were loaded.
@@ -32,7 +43,7 @@ package final class Certificates: Sendable {
         /// The open connections, by their gate.
         var channels: [ObjectIdentifier: any Channel] = [:]
         #if TLS
-        /// The last verified path of each key that an intermediate authority has certified.
+        /// The last verified path of each key.
         var paths: [KeyFingerprint: CertificatePath] = [:]
         #endif
 
@@ -41,6 +52,7 @@ package final class Certificates: Sendable {
     }
 
     package let files: TLSFiles
+    let use: Use
     /// The time for which a connection may go on after the certificates were replaced with which it was made.
     package let maximumAge: Duration
     private let tracer: RaftTracer
@@ -55,22 +67,34 @@ package final class Certificates: Sendable {
     /// - Parameter clock: Returns the time of day in nanoseconds since 1970, for tests. Nil for the system's clock.
     /// - Throws: One line that names the file and says what to do. In a build without the trait `TLS`, always.
     package init(
-        _ files: TLSFiles, maximumAge: Duration = .seconds(3600), tracer: RaftTracer = .silent,
+        _ files: TLSFiles, for use: Use = .cluster, maximumAge: Duration = .seconds(3600), tracer: RaftTracer = .silent,
         clock: (@Sendable () -> UInt64)? = nil
     ) throws(TransportError) {
         self.files = files
+        self.use = use
         self.maximumAge = maximumAge
         self.tracer = tracer
         let clock = clock ?? { WallClock.nanoseconds() }
         self.clock = clock
-        let loaded = try LoadedCertificates(files, try FileContents(files), at: Int64(clock() / 1_000_000_000))
-        state = Mutex(State(loaded: loaded, revoked: try KeyFingerprint.set(files.revokedKeys)))
+        let loaded = try LoadedCertificates(
+            files, try FileContents(files), for: use, at: Int64(clock() / 1_000_000_000))
+        let revoked = try KeyFingerprint.set(files.revokedKeys)
+        if use.isGateway, let refusal = loaded.defect ?? loaded.revocation(by: revoked) {
+            throw TransportError(refusal)
+        }
+        state = Mutex(State(loaded: loaded, revoked: revoked))
         warnOfExpiry()
         scheduleLook()
     }
 
-    /// The owner of the certificate.
-    package var identity: CertifiedIdentity { state.withLock { $0.loaded.identity } }
+    /// The owner of the certificate; nil for that of a gateway.
+    package var identity: CertifiedIdentity? { state.withLock { $0.loaded.identity } }
+
+    /// The owner of the certificate, for messages.
+    var ownerName: String { state.withLock { $0.loaded.ownerName } }
+
+    /// The name of the cluster whose URIs count; nil for the gateway of a node without certificates.
+    var cluster: String? { if case .gateway(let node) = use { node?.cluster } else { identity?.cluster } }
 
     /// The DNS names in the certificate.
     package var hostNames: [String] { state.withLock { $0.loaded.hostNames } }
@@ -100,14 +124,17 @@ package final class Certificates: Sendable {
     }
 
     /// Throws one line with the cause if `owner` could not connect with these files now.
-    /// - Parameter withKey: Whether to read the private key. Without it, everything else is checked.
-    package static func check(_ files: TLSFiles, of owner: CertifiedIdentity, withKey: Bool = true)
+    /// - Parameters:
+    ///   - owner: The owner; nil for the files of a gateway.
+    ///   - withKey: Whether to read the private key. Without it, everything else is checked.
+    package static func check(_ files: TLSFiles, of owner: CertifiedIdentity?, withKey: Bool = true)
         throws(TransportError)
     {
         let now = Int64(WallClock.nanoseconds() / 1_000_000_000)
         let revoked = try KeyFingerprint.set(files.revokedKeys)
-        let loaded = try LoadedCertificates(files, try FileContents(files, withKey: withKey), at: now)
-        try check(loaded, of: owner, in: files)
+        let use: Use = owner == nil ? .gateway(node: nil) : .cluster
+        let loaded = try LoadedCertificates(files, try FileContents(files, withKey: withKey), for: use, at: now)
+        if let owner { try check(loaded, of: owner, in: files) }
         if let refusal = loaded.defect ?? loaded.invalidity(at: now) ?? loaded.revocation(by: revoked) {
             throw TransportError(refusal)
         }
@@ -118,7 +145,7 @@ package final class Certificates: Sendable {
     {
         guard loaded.identity != owner else { return }
         throw TransportError(
-            "certificate \(files.certificate) belongs to \(loaded.identity): use the certificate of \(owner)")
+            "certificate \(files.certificate) belongs to \(loaded.ownerName): use the certificate of \(owner)")
     }
 
     /// Loads the files if they have changed, for example after SIGHUP. Reads files, so do not call it on an event loop.
@@ -139,7 +166,7 @@ package final class Certificates: Sendable {
             if let refusal = present.revocation(by: revoked) { throw TransportError(refusal) }
             return false
         }
-        let loaded = try LoadedCertificates(files, contents, at: now)
+        let loaded = try LoadedCertificates(files, contents, for: use, at: now)
         if let owner { try Self.check(loaded, of: owner, in: files) }
         // A client that uses the certificate of a member may never have trusted its authority.
         let defect = owner != nil || present.defect == nil ? loaded.defect : nil
@@ -154,7 +181,7 @@ package final class Certificates: Sendable {
             state.warnedDays = [:]
         }
         tracer.notice(
-            .certificatesReplaced, "new certificates are in use: \(files.certificate) belongs to \(loaded.identity)")
+            .certificatesReplaced, "new certificates are in use: \(files.certificate) belongs to \(loaded.ownerName)")
         warnOfExpiry()
         return true
     }
@@ -164,7 +191,7 @@ package final class Certificates: Sendable {
     private func renewContexts() {
         let contents = state.withLock { $0.loaded.contents }
         // They were loaded before.
-        guard let loaded = try? LoadedCertificates(files, contents, at: secondsSince1970) else { return }
+        guard let loaded = try? LoadedCertificates(files, contents, for: use, at: secondsSince1970) else { return }
         state.withLock { state in
             if state.loaded.expiries != loaded.expiries { state.watched = [] }
             state.loaded = loaded
@@ -244,7 +271,6 @@ package final class Certificates: Sendable {
     #if TLS
     /// Keeps a verified path for resumed connections, in which the other end shows no intermediate authorities.
     func remember(_ path: CertificatePath) {
-        guard path.issuers.count > 1 else { return }
         state.withLock { state in
             if state.paths.count >= 4096 { state.paths = [:] }
             state.paths[path.leaf.fingerprint] = path
@@ -254,6 +280,16 @@ package final class Certificates: Sendable {
     /// Returns the path by which this certificate was last verified; nil if it is not known any more.
     func lastPath(of leaf: CertificateFields) -> CertificatePath? {
         state.withLock { $0.paths[leaf.fingerprint] }.flatMap { $0.leaf == leaf ? $0 : nil }
+    }
+
+    /// Returns the owner that a verified certificate names; nil unless an authority of the cluster has issued it.
+    func owner(of path: CertificatePath) -> CertifiedIdentity? {
+        guard case .gateway(let node) = use else { return path.leaf.identity }
+        guard let node, let owner = path.leaf.identity,
+            let own = path.path(to: node.state.withLock { $0.loaded.authorities }),
+            own.invalidity(at: secondsSince1970) == nil, own.revocation(by: revoked) == nil
+        else { return nil }
+        return owner
     }
     #endif
 
@@ -295,6 +331,10 @@ package final class Certificates: Sendable {
             return state.loadedAt + UInt64(clamping: TimeAmount(maximumAge).nanoseconds)
         }
     }
+}
+
+extension LoadedCertificates {
+    fileprivate var ownerName: String { identity?.description ?? "the gateway" }
 }
 
 /// The user event that tells a gate of a new list of revoked keys.

@@ -9,13 +9,13 @@ import Synchronization
 /// The certificates of one set of files, ready for connections.
 struct LoadedCertificates: Sendable {
     let contents: FileContents
-    let identity: CertifiedIdentity
+    let identity: CertifiedIdentity?
     let hostNames: [String]
     /// One line that says why two ends with these files would refuse each other at any time; nil if they would not.
     let defect: String?
+    let authorities: Authorities
     private let file: String
     private let path: CertificatePath
-    private let authorities: Authorities
     /// The certificates of all authorities in the files, and the time at which those in use were chosen.
     private let choice: (candidates: [CertificateFields], time: Int64)
     private let client: NIOSSLContext
@@ -23,17 +23,18 @@ struct LoadedCertificates: Sendable {
 
     /// - Parameter now: The time in seconds since 1970.
     /// - Throws: One line that names the file and says what to do.
-    init(_ files: TLSFiles, _ contents: FileContents, at now: Int64) throws(TransportError) {
+    init(_ files: TLSFiles, _ contents: FileContents, for use: Certificates.Use, at now: Int64) throws(TransportError) {
         let chain = try Self.parse(contents.certificate, else: "\(files.certificate) has no valid certificate")
         var trusted = try Self.parse(
             contents.authorities, else: "\(files.authorities) has no valid CA certificate")
-        guard let leaf = chain.first, let identity = leaf.identity else {
+        guard let leaf = chain.first, use.isGateway || leaf.identity != nil else {
             throw TransportError(
                 chain.contains { $0.identity != nil }
                     ? "\(files.certificate) does not begin with the leaf certificate: put CA certificates after it"
                     : "certificate \(files.certificate) does not name its owner: issue it with one alternative "
                         + "name such as URI:raft://CLUSTER/members/1 or URI:raft://CLUSTER/clients/write")
         }
+        let identity = use.isGateway ? nil : leaf.identity
         var intermediates = Array(chain.dropFirst())
         choice = (intermediates + trusted, now)
         // If certificates name the serial number of their issuer, BoringSSL needs its old certificate too.
@@ -43,30 +44,32 @@ struct LoadedCertificates: Sendable {
         let authorities = Authorities(file: files.authorities, certificates: trusted)
         let ofServer = Verification(authorities, ofServer: true, isTrial: true)
         let ofClient = Verification(authorities, ofServer: false, isTrial: true)
-        let unfit = leaf.defect(forServer: false, isLeaf: true)
+        let unfit = leaf.defect(forServer: use.isGateway, isLeaf: true)
             .map { "\(files.certificate) \(ofServer.path(of: leaf).refusal(of: leaf, $0))" }
         let client: NIOSSLContext
         let server: ServerContexts
         do throws(TransportError) {
             let key = try Self.key(contents.key, in: files.key)
             (client, server) = try Self.contexts(
-                chain: [leaf] + intermediates, key: key, authorities: authorities, files: files)
+                chain: [leaf] + intermediates, key: key, authorities: authorities, files: files, use: use)
         } catch {
             // BoringSSL does not even load some unfit certificates, or their keys, and does not say why.
             throw unfit.map { TransportError($0) } ?? error
         }
         let failure = Self.handshake(client: (client, ofServer), server: (server.plain, ofClient))
-        // A client need not trust its own authority.
-        if identity.member == nil || unfit != nil {
+            .flatMap { contents.key != nil || !ofServer.hasVerified ? TLSFailure($0) : nil }
+            .map { "certificate \(files.certificate) \($0.inTrial)" }
+        // A gateway or a client need not trust its own authority.
+        if use.isGateway {
+            defect = unfit ?? failure
+        } else if identity?.member == nil || unfit != nil {
             defect = unfit
         } else if let refusal = ofServer.lastingRefusal(of: leaf, at: now)
             ?? ofClient.lastingRefusal(of: leaf, at: now) ?? ofServer.path(of: leaf).defectForClients
         {
             defect = "\(files.certificate) \(refusal)"
-        } else if let failure, contents.key != nil || !ofServer.hasVerified {
-            defect = "certificate \(files.certificate) \(TLSFailure(failure).inTrial)"
         } else {
-            defect = ofServer.path(of: leaf).gap.map { "\(files.certificate) \($0)" }
+            defect = failure ?? ofServer.path(of: leaf).gap.map { "\(files.certificate) \($0)" }
         }
         self.contents = contents
         self.identity = identity
@@ -134,13 +137,16 @@ struct LoadedCertificates: Sendable {
     ]
 
     private static func contexts(
-        chain: [CertificateFields], key: NIOSSLPrivateKey, authorities: Authorities, files: TLSFiles
+        chain: [CertificateFields], key: NIOSSLPrivateKey, authorities: Authorities, files: TLSFiles,
+        use: Certificates.Use
     ) throws(TransportError) -> (client: NIOSSLContext, server: ServerContexts) {
         do {
             var server = TLSConfiguration.makeServerConfigurationWithMTLS(
                 certificateChain: chain.map { .certificate($0.certificate) }, privateKey: .privateKey(key),
                 trustRoots: try authorities.trustRoots())
-            server.minimumTLSVersion = .tlsv13
+            server.minimumTLSVersion = use.isGateway ? .tlsv12 : .tlsv13
+            // For TLS 1.2: only those with forward secrecy and authenticated encryption, as in TLS 1.3.
+            server.cipherSuites = "ECDH+AESGCM:ECDH+CHACHA20"
             server.verifySignatureAlgorithms = signatures
             var client = TLSConfiguration.makeClientConfiguration()
             client.minimumTLSVersion = .tlsv13
@@ -194,7 +200,7 @@ struct LoadedCertificates: Sendable {
 private final class ServerContexts: Sendable {
     private struct Variant: Hashable {
         let protocols: [String]
-        let allowsAnonymous: Bool
+        let clientCertificates: ClientCertificates
     }
 
     /// The context that offers no protocol, and demands a certificate.
@@ -211,14 +217,17 @@ private final class ServerContexts: Sendable {
     /// Returns the context for a listener. Reads no files, so it may be called on an event loop.
     func context(for listener: TLSListener) throws -> NIOSSLContext {
         let protocols = listener.applicationProtocols?.names ?? []
-        let variant = Variant(protocols: protocols, allowsAnonymous: listener.allowsAnonymous)
-        guard !variant.protocols.isEmpty || variant.allowsAnonymous else { return plain }
+        let variant = Variant(protocols: protocols, clientCertificates: listener.clientCertificates)
+        guard !variant.protocols.isEmpty || variant.clientCertificates != .required else { return plain }
         return try others.withLock { others in
             if let context = others[variant] { return context }
             var configuration = configuration
             configuration.applicationProtocols = variant.protocols
-            // A certificate that is presented is still verified.
-            if variant.allowsAnonymous { configuration.certificateVerification = .optionalVerification }
+            switch variant.clientCertificates {
+            case .required: break
+            case .optional: configuration.certificateVerification = .optionalVerification
+            case .none: configuration.certificateVerification = .none
+            }
             let context = try NIOSSLContext(configuration: configuration)
             others[variant] = context
             return context
@@ -242,13 +251,13 @@ private struct AbsentKey: NIOSSLCustomPrivateKey, Hashable {
 /// Certificates in a build without the trait `TLS`: there are none.
 struct LoadedCertificates: Sendable {
     let contents: FileContents
-    let identity: CertifiedIdentity
+    let identity: CertifiedIdentity?
     let hostNames: [String]
     let defect: String?
     let expiries: [Expiry]
     private let never: Never
 
-    init(_ files: TLSFiles, _ contents: FileContents, at now: Int64) throws(TransportError) {
+    init(_ files: TLSFiles, _ contents: FileContents, for use: Certificates.Use, at now: Int64) throws(TransportError) {
         throw TransportError(
             "certificate \(files.certificate) cannot be used, as this program was built without TLS: build it with "
                 + "--traits default,TLS, or install the package, which has TLS")

@@ -32,7 +32,7 @@ struct TLSFailure {
     /// Returns the reason as the end of a sentence about the other process, such as “has no certificate”.
     func reason(at certificates: Certificates) -> String {
         let files = certificates.files
-        let own = "the certificate of \(certificates.identity), \(files.certificate)"
+        let own = "the certificate of \(certificates.ownerName), \(files.certificate)"
         if isCode("EOF during handshake") { return "closed the connection during the TLS handshake" }
         if isCode("PEER_DID_NOT_RETURN_A_CERTIFICATE") {
             return "has no certificate: give it one that a certificate authority in \(files.authorities) has issued"
@@ -53,7 +53,13 @@ struct TLSFailure {
         if isCode("NO_COMMON_SIGNATURE_ALGORITHMS") {
             return "does not accept the type of key in \(own): update that program, or use a key of the type P-256"
         }
-        if isCode("UNSUPPORTED_PROTOCOL", "ALERT_PROTOCOL_VERSION") { return "does not speak TLS 1.3: update it" }
+        if isCode("UNSUPPORTED_PROTOCOL", "ALERT_PROTOCOL_VERSION") {
+            return "does not speak TLS \(certificates.use.isGateway ? "1.2 or 1.3" : "1.3"): update it"
+        }
+        if isCode("NO_SHARED_CIPHER") { return "offers no cipher suite with ECDHE and AES-GCM or ChaCha20: enable one" }
+        if isCode("ALERT_BAD_CERTIFICATE") {
+            return "refuses \(own): it must trust the authority, and connect to a host that the certificate names"
+        }
         if isCode("WRONG_VERSION_NUMBER", "HTTP_REQUEST") {
             return "does not use TLS: configure certificates there too"
         }

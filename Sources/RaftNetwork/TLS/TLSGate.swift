@@ -25,6 +25,8 @@ final class TLSGate: ChannelInboundHandler {
     private var hasRead = false
     /// The certificates of the other end, after the handshake.
     private var path: CertificatePath?
+    /// The owner of the other end's certificate, if its URI counts.
+    private var owner: CertifiedIdentity?
     /// When the connection ends because this process's certificates were replaced, in `MonotonicClock` nanoseconds.
     /// Nil before they were.
     private var end: UInt64?
@@ -70,51 +72,62 @@ final class TLSGate: ChannelInboundHandler {
         guard phase == .handshake, case .handshakeCompleted(let negotiated)? = event as? TLSUserEvent else {
             return context.fireUserInboundEventTriggered(event)
         }
-        guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
-            guard let listener, listener.allowsAnonymous else { return fail(context, "has no certificate") }
-            phase = .open
-            timer?.cancel()
-            listener.handshakes.remove(self)
-            if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
-            return context.fireUserInboundEventTriggered(AnonymousClient())
-        }
-        // Before the list is read, so that no change of it is missed.
-        certificates.add(context.channel, of: self)
-        // BoringSSL checks no validity period in a resumed connection, nor that of a trusted intermediate.
-        var path = verification.path(of: certificate)
-        if path.gap != nil, !verification.hasVerified {
-            guard let earlier = certificates.lastPath(of: certificate) else {
-                return fail(context, "tried to resume a TLS session that this process does not know: connect again")
-            }
-            path = earlier
-        }
-        if let gap = path.gap { return fail(context, gap) }
-        if let refusal = path.invalidity(at: certificates.secondsSince1970)
-            ?? path.revocation(by: certificates.revoked)
-        {
-            return fail(context, refusal)
-        }
-        guard let identity = certificate.identity else {
-            return fail(
-                context,
-                "has \(certificate): issue it with one alternative name such as URI:raft://CLUSTER/members/1")
-        }
-        if let refusal = refusal(of: identity) {
-            return fail(context, "has the certificate of \(identity): \(refusal)")
-        }
+        guard let client = identifyOtherEnd(context) else { return }
         phase = .open
-        self.path = path
-        certificates.remember(path)
-        certificates.watch(path.expiriesInFile, after: replacements)
         listener?.handshakes.remove(self)
         // At another moment for each connection, as all could have been made at once.
         schedule(context, in: .nanoseconds(.random(in: 0...pause.nanoseconds))) { [self] in check(context) }
         if let negotiated { context.fireUserInboundEventTriggered(NegotiatedProtocol(name: negotiated)) }
-        context.fireUserInboundEventTriggered(CertificateEvent.verified(identity))
+        guard let owner, !defersAdmission else { return context.fireUserInboundEventTriggered(client) }
+        context.fireUserInboundEventTriggered(CertificateEvent.verified(owner))
+    }
+
+    private var defersAdmission: Bool { listener?.defersAdmission == true }
+
+    /// Checks the certificate of the other end after the handshake. Returns nil if it has closed the connection.
+    private func identifyOtherEnd(_ context: ChannelHandlerContext) -> TLSClient? {
+        func refuse(_ reason: String) -> TLSClient? {
+            if defersAdmission { return .refused(reason: reason) }
+            fail(context, reason)
+            return nil
+        }
+        guard let certificate = tls.peerCertificate.map({ CertificateFields($0) }) else {
+            guard let listener, listener.clientCertificates != .required else { return refuse("has no certificate") }
+            return .anonymous
+        }
+        // Before the list is read, so that no change of it is missed.
+        certificates.add(context.channel, of: self)
+        var path = verification.path(of: certificate)
+        if verification.hasVerified {
+            // Also if it is refused below, because the other end may still resume this connection.
+            certificates.remember(path)
+        } else if let earlier = certificates.lastPath(of: certificate) {
+            path = earlier
+        } else if !path.isProven {
+            // A reply would carry a ticket for the same TLS session.
+            fail(context, "tried to resume a TLS session that this process does not know: connect again")
+            return nil
+        }
+        // BoringSSL checks no validity period in a resumed connection, nor that of a trusted intermediate.
+        if let refusal = path.gap ?? path.invalidity(at: certificates.secondsSince1970)
+            ?? path.revocation(by: certificates.revoked)
+        {
+            return refuse(refusal)
+        }
+        if let owner = certificates.owner(of: path) {
+            if let refusal = refusal(of: owner) { return refuse("has the certificate of \(owner): \(refusal)") }
+            self.owner = owner
+        } else if !defersAdmission {
+            return refuse(path.refusal(of: certificate, certificate.lackOfIdentity))
+        }
+        self.path = path
+        certificates.watch(path.expiriesInFile, after: replacements)
+        return .certified(
+            commonName: certificate.commonName, owner: owner, ignoredOwner: owner == nil ? certificate.identity : nil)
     }
 
     private func refusal(of identity: CertifiedIdentity) -> String? {
-        let cluster = certificates.identity.cluster
+        let cluster = certificates.cluster ?? ""
         if identity.cluster != cluster { return "use a certificate of this cluster, “\(cluster)”" }
         if let listener { return listener.admit(identity) }
         return identity.member == nil ? "use a member's certificate there" : nil
@@ -148,7 +161,7 @@ final class TLSGate: ChannelInboundHandler {
             fail(
                 context,
                 "closed the connection after the TLS handshake: it may refuse the certificate of "
-                    + "\(certificates.identity), and its log says why")
+                    + "\(certificates.ownerName), and its log says why")
         }
         ended()
         context.fireChannelInactive()
@@ -166,12 +179,15 @@ final class TLSGate: ChannelInboundHandler {
     private func check(_ context: ChannelHandlerContext) {
         let now = certificates.secondsSince1970
         if let refusal = path?.invalidity(at: now) { return fail(context, refusal) }
+        if let owner, let path, certificates.owner(of: path) == nil {
+            return fail(context, "has the certificate of \(owner), whose authority the node does not trust any more")
+        }
         end = end ?? certificates.end(ofConnectionsAfter: replacements)
         guard let end else {
             guard now > expiry.time else { return schedule(context, in: pause) { [self] in check(context) } }
             return fail(
                 context,
-                "must not trust the certificate of \(certificates.identity), \(certificates.files.certificate), "
+                "must not trust the certificate of \(certificates.ownerName), \(certificates.files.certificate), "
                     + "any more: \(expiry.authority ?? "it") expired on \(CertificateFields.date(expiry.time)), so "
                     + "replace it")
         }

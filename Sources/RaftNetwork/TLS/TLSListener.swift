@@ -8,8 +8,9 @@ package struct TLSListener: Sendable {
     let timeout: Duration
     /// The protocols that the listener offers with ALPN, the preferred one first.
     let applicationProtocols: ApplicationProtocols?
-    /// Whether a process without a certificate may connect. Its channel gets no `CertificateEvent.verified`.
-    let allowsAnonymous: Bool
+    let clientCertificates: ClientCertificates
+    /// Whether the protocol decides on each client that completes the handshake. See ``TLSClient``.
+    let defersAdmission: Bool
     /// Returns why the owner of a certificate may not connect, or nil.
     let admit: @Sendable (CertifiedIdentity) -> String?
     /// Takes the reason why a connection was refused.
@@ -22,20 +23,20 @@ package struct TLSListener: Sendable {
     ///     is closed, silent ones first.
     ///   - timeout: The time for the handshake of a connection.
     ///   - applicationProtocols: The names for ALPN, each of 1 to 255 bytes.
-    ///   - allowsAnonymous: Whether a process without a certificate may connect.
     ///   - admit: Returns why the owner of a certificate may not connect, such as “it needs the role write”, or nil.
     ///     The certificate is valid, and of the same cluster.
     ///   - refused: Takes one line that names the other end, its certificate, and what would be right.
     package init(
         _ certificates: Certificates, maximumHandshakes: Int = 256,
         timeout: Duration = .seconds(5), applicationProtocols: ApplicationProtocols? = nil,
-        allowsAnonymous: Bool = false,
+        clientCertificates: ClientCertificates = .required, defersAdmission: Bool = false,
         admit: @escaping @Sendable (CertifiedIdentity) -> String?, refused: @escaping @Sendable (String) -> Void
     ) {
         self.certificates = certificates
         self.timeout = timeout
         self.applicationProtocols = applicationProtocols
-        self.allowsAnonymous = allowsAnonymous
+        self.clientCertificates = clientCertificates
+        self.defersAdmission = defersAdmission
         self.admit = admit
         self.refused = refused
         handshakes = HandshakeQueue(limit: maximumHandshakes)
@@ -96,5 +97,20 @@ final class HandshakeQueue: Sendable {
     }
 }
 
-/// The user event that comes in place of ``CertificateEvent/verified(_:)`` if the client has no certificate.
-struct AnonymousClient: Sendable {}
+/// Whether a listener asks its clients for certificates. Each one that it gets must be valid.
+package enum ClientCertificates: String, CaseIterable, Sendable {
+    case required, optional, none
+}
+
+/// A client that has completed the handshake, and that the protocol must admit or refuse.
+///
+/// This user event comes in place of ``CertificateEvent/verified(_:)`` for a client without a certificate, and for
+/// each client of a listener that defers admission.
+package enum TLSClient: Sendable {
+    /// The client has no certificate.
+    case anonymous
+    /// The certificate is valid. `ignoredOwner` is a URI in it for which no authority of the cluster has signed.
+    case certified(commonName: String?, owner: CertifiedIdentity?, ignoredOwner: CertifiedIdentity?)
+    /// The certificate does not count. The protocol must send only the reason, and close the connection.
+    case refused(reason: String)
+}

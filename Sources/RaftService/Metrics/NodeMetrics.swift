@@ -1,6 +1,6 @@
 import RaftClient
 package import RaftCore
-import RaftNetwork
+package import RaftNetwork
 import RaftPlatform
 import RaftTracing
 import Synchronization
@@ -13,6 +13,7 @@ package final class NodeMetrics: Sendable {
 
     private final class Sources: Sendable {
         let all = Mutex<[Source]>([])
+        let certificates = Mutex<[Certificates]>([])
     }
 
     private let sources: Sources
@@ -39,8 +40,8 @@ package final class NodeMetrics: Sendable {
                 clients.add(to: &report)
                 for add in sources.all.withLock({ $0 }) { add(&report) }
                 if let dropped = tracer.droppedRecords { report.add(.traceRecordsDropped, UInt64(max(0, dropped))) }
-                if let certificates {
-                    report.add(.certificateExpiry, .real(certificates.timeToExpiry / .seconds(1)))
+                if let left = sources.certificates.withLock({ $0 }).map(\.timeToExpiry).min() {
+                    report.add(.certificateExpiry, .real(left / .seconds(1)))
                 }
                 report.add(problems: health.problems)
                 return report
@@ -52,6 +53,12 @@ package final class NodeMetrics: Sendable {
             on: worker, ask: { reports.get($0) }, make: { PrometheusText.render($0) })
         status = SharedReport(on: worker, ask: { raft.status(completion: $0) }, make: { $0 })
         self.health = health
+        if let certificates { reportExpiry(of: certificates) }
+    }
+
+    /// Includes certificates in the metric of the earliest expiry.
+    package func reportExpiry(of certificates: Certificates) {
+        sources.certificates.withLock { $0.append(certificates) }
     }
 
     /// Adds more metrics to each later report. `source` runs on the thread of the reports.

@@ -40,6 +40,10 @@ struct GatewaySettingsTests {
             ("a: { listen: ['unix:/g'] }, b: { listen: ['unix:/g'] }", "gateways.b.listen", "address for gateway a"),
             ("a: { listen: ['unix:/g'], advertise: ['tcp:0.0.0.0:80'] }", "gateways.a.advertise", "wildcard"),
             ("b: { listen: ['unix:/g'], size: 3 }", "gateways.b.size", "must be even"),
+            ("a: { roles: { api: admin } }", "gateways.a.roles", "“api=admin” is not a name with a role"),
+            ("a: { roles: { api: [read] } }", "gateways.a.roles", "is not text"),
+            ("a: { roles: [api=read, api=write] }", "gateways.a.roles", "api is given twice"),
+            ("a: { tls: { certificate: /c, key: /k } }", "gateways.a.tls.certificate", "tls.authorities is not"),
         ])
     func mistakes(gateways: String, key: String, message: String) {
         let error = #expect(throws: ConfigurationError.self) { try configuration(gateways) }

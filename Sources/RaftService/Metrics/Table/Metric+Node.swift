@@ -50,6 +50,6 @@ extension Metric {
         meaning: "Present problems, by source (stateMachine, gateway, memory) and severity (critical, warning, notice)")
     package static let certificateExpiry = Metric(
         "raft_certificate_expiry_seconds", .gauge, in: "seconds", from: .node,
-        meaning: "Time until the node's certificate or an authority in use expires, negative afterwards; missing "
-            + "without TLS")
+        meaning: "Time until the first certificate of the node, a gateway or an authority in use expires, negative "
+            + "afterwards; missing without TLS")
 }

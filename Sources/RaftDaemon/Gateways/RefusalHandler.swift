@@ -1,14 +1,18 @@
 import NIOCore
 
-/// The handler for a client of a closed gateway. It answers HTTP/1 with 503, and closes any other connection without a
-/// byte: a client of gRPC takes the first frame of HTTP/2 as the sign that it can send calls.
-final class UnavailableHandler: ChannelInboundHandler {
+/// The handler for a client that is not served. It answers HTTP/1 with an error, and closes any other connection
+/// without a byte: a client of gRPC takes the first frame of HTTP/2 as the sign that it can send calls.
+final class RefusalHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    private static let reply = "HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
-
+    private let reply: String
     /// The last bytes of the first line so far, where HTTP has its version. Nil after that line.
     private var tail: [UInt8]? = []
+
+    init(status: String, body: String = "") {
+        let type = body.isEmpty ? "" : "content-type: text/plain; charset=utf-8\r\n"
+        reply = "HTTP/1.1 \(status)\r\n\(type)content-length: \(body.utf8.count)\r\nconnection: close\r\n\r\n\(body)"
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard let earlier = tail.take() else { return }
@@ -18,7 +22,7 @@ final class UnavailableHandler: ChannelInboundHandler {
         guard line.count < bytes.count else { return tail = Array(version) }
         guard version.starts(with: " HTTP/1.".utf8) else { return context.close(promise: nil) }
         // The client closes. If its request is still arriving, a close here could destroy the reply.
-        context.writeAndFlush(NIOAny(ByteBuffer(string: Self.reply)), promise: nil)
+        context.writeAndFlush(NIOAny(ByteBuffer(string: reply)), promise: nil)
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
