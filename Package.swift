@@ -109,7 +109,8 @@ let sources: [Target] = [
         in: "Plugins/KeyValue", exclude: ["CPrefetch"]),
     .systemLibrary(name: "CPrefetch", path: "Plugins/KeyValue/CPrefetch"),
     plugin(
-        "RaftEtcd", core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftKeyValue", nioCore, nioHTTP1],
+        "RaftEtcd",
+        core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftFiles", "RaftKeyValue", nioCore, nioHTTP1],
         in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
     pluginPart("RaftSQLite", ["RaftCore", "RaftFiles", "RaftTracing", sqlite], in: "Plugins/SQLite/SQL"),
     pluginPart(

@@ -18,6 +18,7 @@ final class EtcdServer {
 
     /// The sums over all connections.
     var openCalls = 0
+    var snapshots = SnapshotStream.Shared()
     var requestBytes = RequestBytes()
     private(set) var unsentBytes = 0
 

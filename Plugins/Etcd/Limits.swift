@@ -25,6 +25,8 @@ struct Limits: Sendable {
     var watchBytes = 96 << 20
     /// The number of requests that a client of HTTP/1 may send before their turn.
     var pipelinedRequests = 64
+    /// The number of snapshots that are sent at a time.
+    var snapshots = 4
 
     /// The time after which reads, replies and watches let other work of the event loop go first.
     var turn = TimeAmount.milliseconds(5)

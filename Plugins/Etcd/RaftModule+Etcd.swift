@@ -17,7 +17,8 @@ extension RaftModule {
         ]
         #if Etcd
         return .gateway(
-            "etcd", settings: settings, machine: KeyValueMachine.self, developmentPort: 2379
+            "etcd", settings: settings, machine: KeyValueMachine.self, developmentPort: 2379,
+            convertFile: SnapshotImport.read
         ) { context, node in
             var options = EtcdGateway.Options()
             options.maximumRequestBytes = try context.bytes("maximumRequestBytes")

@@ -126,20 +126,6 @@ struct BackupFileTests {
         #expect(damage { _ = try BackupFileReader(path) }.contains("1 bytes follow its end"))
     }
 
-    @Test("A file may end with zeros up to a multiple of 512 bytes, and a digest")
-    func padded() throws {
-        _ = try write()
-        let whole = try bytes()
-        let padding = [UInt8](repeating: 0, count: 512 - whole.count % 512)
-        let digest = [UInt8](repeating: 7, count: 32)
-        try replace(with: whole + padding + digest)
-        try BackupFileReader(path).verify()
-        for end in [padding, padding.dropLast() + [1] + digest, padding + digest + [0]] {
-            try replace(with: whole + end)
-            #expect(damage { _ = try BackupFileReader(path) }.contains("\(end.count) bytes follow its end"))
-        }
-    }
-
     @Test("A file with any flipped bit is refused, and the error says where (Q1)")
     func flipped() throws {
         _ = try write()

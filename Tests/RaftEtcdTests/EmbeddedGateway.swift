@@ -27,6 +27,7 @@ final class EmbeddedGateway {
     private init(_ options: EtcdGateway.Options) {
         server = EtcdServer(cluster, options, on: loop, meter: GatewayMeter(tracer: options.tracer))
         server.worker.offload = { [unowned self] in offloaded.append($0) }
+        server.snapshots.offload = server.worker.offload
     }
 
     /// Runs a test, and then checks that the clients which have left hold no memory.
@@ -45,7 +46,7 @@ final class EmbeddedGateway {
             let server = gateway.server
             let held = [
                 server.openCalls, server.requestBytes.commands, server.requestBytes.reads, server.unsentBytes,
-                server.watches.bytes, server.batches.window.weight,
+                server.watches.bytes, server.batches.window.weight, server.snapshots.count,
             ]
             #expect(held.allSatisfy { $0 == 0 }, "\(held)")
         }

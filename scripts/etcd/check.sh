@@ -7,6 +7,8 @@
 #   edges        locks, elections, large messages and other cases that they do not reach (`make test-plugins`)
 #   etcd         many more random requests get the same answers as from real etcd
 #   etcdctl      etcdctl works, also with TLS and roles
+#   snapshots    raftd and real etcd start from each other's snapshot files
+#   import-time  a snapshot of MIB (1024) mebibytes, with values of VALUE_BYTES (1024), is imported within a minute
 #   patroni      Patroni switches PostgreSQL over; needs root
 #   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
 #   storage      Kubernetes' own tests of its storage layer pass; their first build takes six minutes of CPU
@@ -44,7 +46,7 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model edges etcd etcdctl patroni kubernetes storage faults sick checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots import-time patroni kubernetes storage faults sick checks
 for part; do
     echo "== $part"
     case $part in
@@ -64,6 +66,14 @@ for part; do
             need openssl openssl
             cluster "$here/check-etcdctl.sh"
             cluster --tls "$here/check-etcdctl.sh"
+            ;;
+        snapshots)
+            get_etcd
+            $python "$here/snapshots.py"
+            ;;
+        import-time)
+            get_etcd
+            $python "$here/snapshots.py" --time "${MIB:-1024}" --value-bytes "${VALUE_BYTES:-1024}"
             ;;
         patroni) cluster "$here/check-patroni.sh" ;;
         kubernetes)

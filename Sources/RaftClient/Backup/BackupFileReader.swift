@@ -27,13 +27,6 @@ package final class BackupFileReader: SnapshotReader {
         header = try BackupHeader(decoding: try file.read(at: 0, count: headerBytes), path)
         let expected = header.fileBytes(headerBytes: headerBytes)
         guard fileBytes >= expected else { throw Self.isCut(path, at: fileBytes, instead: expected) }
-        // A transfer may add zeros up to a multiple of 512 bytes and a digest of 32, as clients of etcd demand.
-        let padding = Int((512 - expected % 512) % 512)
-        if fileBytes == expected + UInt64(padding + 32),
-            try file.read(at: expected, count: padding).allSatisfy({ $0 == 0 })
-        {
-            return
-        }
         guard fileBytes == expected else {
             throw StorageError(.damaged, "\(path) is damaged: \(fileBytes - expected) bytes follow its end")
         }

@@ -17,8 +17,8 @@ struct RestoreCommand: DaemonCommand {
 
     @Argument(
         help: """
-            The backup file, from raftctl backup; a file snapshot-… of a data directory that is lost; or an SQLite \
-            database, for a state machine that has one.
+            The backup file, from raftctl backup; a file snapshot-… of a data directory that is lost; an SQLite \
+            database, for a state machine that has one; or a snapshot of etcd, for a daemon with etcd's API.
             """)
     var backup: String
 

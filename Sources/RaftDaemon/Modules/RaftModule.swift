@@ -119,17 +119,22 @@ public struct RaftModule: Sendable {
     ///   - machine: The type of the state machine that the gateway serves. The configuration must choose such a state
     ///     machine.
     ///   - developmentPort: The port on loopback that `run --dev` gives the gateway, if it is free.
+    ///   - convertFile: Lets the command `restore` take the files of the server that the gateway replaces, for a
+    ///     state machine in memory. It gets a path, and returns the file's state and notes for the operator, or nil
+    ///     for a file of another kind. If it throws, nothing is changed.
     ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
     ///     settings are read, also by the command `check`.
     ///   - make: Returns the gateway. Its second argument is the daemon's node.
     public static func gateway<Machine: StateMachine>(
         _ name: String, settings: [SettingKey] = [], machine: Machine.Type, developmentPort: UInt16 = 7300,
+        convertFile: (@Sendable (_ path: String) throws -> (state: Machine, notes: [String])?)? = nil,
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
         make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Gateway
     ) -> RaftModule {
         let module = GatewayModule(
             machine: machine, developmentPort: developmentPort, check: { try check($0.scoped(to: .gateway, name)) },
-            make: .gateway { try make($0, $1.node(machine)) })
+            make: .gateway { try make($0, $1.node(machine)) },
+            convertFile: { try convertFile?($0).map { (AnyStateMachine($0.state), $0.notes) } })
         return RaftModule(name, settings: ConfiguredGateway.keys + settings, body: .gateway(module))
     }
 
@@ -197,6 +202,7 @@ struct GatewayModule: Sendable {
     let developmentPort: UInt16?
     let check: @Sendable (ModuleContext) throws -> Void
     let make: Make
+    var convertFile: @Sendable (_ path: String) throws -> (state: AnyStateMachine, notes: [String])? = { _ in nil }
 }
 
 package struct StorageModule: Sendable {

@@ -22,6 +22,8 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
     package var newMember: String
     /// The log position of the new cluster's first configuration.
     package var begins: Position
+    /// The content of a converted file, and warnings about it.
+    package var notes: [String]?
 
     /// Returns the report as one JSON object with sorted keys.
     package func json() throws -> String {
@@ -41,7 +43,8 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
             "next          start this node, then others with empty directories, and add each with raftctl member add "
                 + "ID=ADDRESS",
         ]
-        return lines.map(\.onOneLine).joined(separator: "\n") + "\n"
+        let noted = (notes ?? []).map { "note          " + $0 }
+        return (noted + lines).map(\.onOneLine).joined(separator: "\n") + "\n"
     }
 }
 
@@ -49,7 +52,7 @@ package struct RestoreReport: Encodable, Hashable, Sendable {
 package enum BackupRestoration {
     /// Restores a backup into the empty data directory that the node's settings name.
     /// - Parameters:
-    ///   - backup: The path of a file that `RaftRecovery.restore(from:)` takes. It is verified first.
+    ///   - backup: The path of a file that `RaftRecovery.restore(from:)` takes, or that a gateway converts.
     ///   - address: The address at which other nodes will reach this node; nil for the one in the settings.
     /// - Throws: `DaemonError`, `StorageError` or `ConfigurationProblem`. Nothing has been changed
     ///   then, unless the message says so.
@@ -82,6 +85,16 @@ package enum BackupRestoration {
                 begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
         }
         if let snapshot = try recovery.importFile(at: backup) { return report(snapshot, from: nil) }
+        let machine = try registry.machine(configuration.machineModule).type
+        // A value in a backup may look like a part of another file.
+        for module in try BackupFileReader.beginsLikeBackup(backup) ? [] : registry.modules {
+            guard case .gateway(let gateway) = module.body, gateway.machine == machine,
+                let (state, notes) = try gateway.convertFile(backup)
+            else { continue }
+            var converted = report(try recovery.restore(state: state), from: nil)
+            converted.notes = notes
+            return converted
+        }
         let source = try recovery.source(at: backup)
         return report(try recovery.restore(source), from: source)
     }

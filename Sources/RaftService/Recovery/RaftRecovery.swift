@@ -119,6 +119,18 @@ public struct RaftRecovery: Sendable {
         }
     }
 
+    /// Returns the first snapshot of the new cluster, after making it from a state in memory.
+    package func restore(state: some StateMachine) throws -> Snapshot {
+        let beginning = ClusterRecovery.Beginning.random(addresses)
+        var state = state
+        state.beginNewCluster(at: beginning.wallClock)
+        guard let view = try state.snapshot() else {
+            throw StorageError(
+                .misuse, "this state machine does not support snapshots, and a new cluster begins with one")
+        }
+        return try withEmptyNode { try $0.importState(of: machine, as: beginning) { view } }
+    }
+
     private func withEmptyNode(_ body: (ClusterRecovery) throws -> Snapshot) throws -> Snapshot {
         let opened = try open()
         defer { opened.close() }

@@ -99,7 +99,7 @@ struct GatewayNodeTests {
         await daemon.shutdown()
     }
 
-    @Test("The command restore accepts its backup, also after newer snapshots, and with the end that etcd adds (Q1)")
+    @Test("The command restore accepts its backup, also after newer snapshots (Q1)")
     func backup() async throws {
         let (one, node) = try await startAlone()
         let long = String(repeating: "x", count: 600_000)
@@ -112,9 +112,8 @@ struct GatewayNodeTests {
         var pieces: [[UInt8]] = []
         try await backup.write { pieces.append($0) }
         await one.shutdown()
-        var file = Array(pieces.joined())
+        let file = Array(pieces.joined())
         #expect(pieces.count == 3 && file.count == backup.fileSize)
-        file += [UInt8](repeating: 0, count: (512 - file.count % 512) % 512) + [UInt8](repeating: 7, count: 32)
         let path = directory.path + "/backup"
         try Data(file).write(to: URL(filePath: path))
         #expect(try BackupFileReader(path).header.machine == Notes.name)

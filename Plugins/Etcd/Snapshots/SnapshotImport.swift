@@ -1,0 +1,188 @@
+#if Etcd
+import FoundationEssentials
+import RaftCore
+import RaftFiles
+import RaftKeyValue
+import SwiftProtobuf
+
+/// Turns a snapshot of etcd into a store.
+///
+/// Numbers are big-endian and have 8 bytes. The messages are in `etcd.proto`.
+///
+/// | bucket | key | value |
+/// |---|---|---|
+/// | `key` | a revision, `_`, the place in that revision, and `t` for a delete | `Item` |
+/// | `meta` | one of ``compactionKeys`` | a key of the bucket `key` |
+/// | `lease` | the number | `StoredLease` |
+/// | `auth` | `authEnabled`; `authRevision` | a byte; a number |
+/// | `authUsers`, `authRoles` | the name | `StoredUser`, `StoredRole` |
+/// | `alarm` | `RaisedAlarm` | |
+struct SnapshotImport {
+    private typealias Damage = BoltReader.Damage
+
+    static let compactionKeys = ["finishedCompactRev", "scheduledCompactRev"].map { [UInt8]($0.utf8) }
+    /// The number of problems that an error names. It counts the others.
+    private static var namedProblems: Int { 1000 }
+
+    private let file: BoltReader
+    private var builder = KeyValueMachine.Builder()
+    private var revision: Revision = 1
+    private var warnings: [String] = []
+    private var problems: [String] = []
+    private var problemCount = 0
+
+    private init(_ file: BoltReader) { self.file = file }
+
+    /// Returns the store of a file, and notes for the operator; nil if the file has another format.
+    /// - Throws: `StorageError` that names the damage, or everything that the store cannot hold.
+    static func read(_ path: String) throws -> (state: KeyValueMachine, notes: [String])? {
+        do {
+            guard let file = try BoltReader(File(opening: path)) else { return nil }
+            guard file.has(bucket: "key") else {
+                throw StorageError(
+                    .foreign, "\(path) is a database of bbolt, but not of etcd: use a file of 'etcdctl snapshot save'")
+            }
+            var work = SnapshotImport(file)
+            return try work.readStore(at: path)
+        } catch let damage as Damage {
+            throw StorageError(
+                .damaged,
+                "\(path) is a damaged snapshot of etcd: \(damage.reason); nothing was changed: copy it again, or take "
+                    + "a new one with 'etcdctl snapshot save'")
+        }
+    }
+
+    private mutating func readStore(at path: String) throws -> (state: KeyValueMachine, notes: [String]) {
+        try checkOrigin()
+        try readLeases()
+        try readKeys()
+        try file.readBackwards(bucket: "meta") { key, value in
+            if Self.compactionKeys.contains([UInt8](key)) { revision = max(revision, try Self.revision(in: value)) }
+        }
+        var machine = KeyValueMachine()
+        do { machine = try builder.finish(at: revision) } catch { addProblem("\(error)") }
+        for bucket in ["authUsers", "authRoles"] {
+            try file.readBackwards(bucket: bucket) { name, _ in
+                addProblem("\(Self.quoted([UInt8](name))) in \(bucket): the store has no users and roles")
+            }
+        }
+        checkLimits(of: machine)
+        guard problems.isEmpty else {
+            if problemCount > problems.count { problems.append("and \(problemCount - problems.count) more") }
+            throw StorageError(
+                .refused,
+                "\(path) has data that the store cannot hold, so nothing was changed; change this in etcd, and take a "
+                    + "new snapshot:\n  " + problems.joined(separator: "\n  "))
+        }
+        let summary =
+            "a snapshot of etcd at revision \(revision); keys: \(machine.count), leases: \(machine.status.leases)"
+        return (machine, [summary] + warnings.map { "warning: " + $0 })
+    }
+
+    private mutating func checkOrigin() throws {
+        if !file.hasDigest {
+            warnings.append(
+                "the file has no SHA-256, so damage can go unnoticed, and a copy of member/snap/db can lack the "
+                    + "latest writes; use 'etcdctl snapshot save' if etcd still runs")
+        }
+        var isCorrupt = false
+        try file.readBackwards(bucket: "alarm") { key, _ in
+            if try Self.decode(key, as: PBRaisedAlarm.self).alarm == .corrupt { isCorrupt = true }
+        }
+        if isCorrupt { warnings.append("etcd had the alarm CORRUPT; make sure that this file is from a sound member") }
+    }
+
+    private mutating func readLeases() throws {
+        try file.readBackwards(bucket: "lease") { _, value in
+            let lease = try Self.decode(value, as: PBStoredLease.self)
+            let id = LeaseID(rawValue: lease.id)
+            do { try builder.add(id, timeToLive: .seconds(lease.ttl)) } catch { addProblem("lease \(id): \(error)") }
+        }
+    }
+
+    /// Reads the newest change first, so that replaced values need no memory.
+    private mutating func readKeys() throws {
+        // The keys whose newest change is a delete, or was refused.
+        var absent: Set<[UInt8]> = []
+        var orphans = (count: 0, example: [UInt8]())
+        try file.readBackwards(bucket: "key") { position, value in
+            let changed = try Self.revision(in: position)
+            revision = max(revision, changed)
+            let isDelete = position.count == 18
+            // etcdutl's --bump-revision leaves an empty row.
+            guard isDelete || !value.isEmpty else { return }
+            let stored = try Self.decode(value, as: PBItem.self)
+            guard isDelete || stored.modRevision == changed else {
+                throw Damage("the row of revision \(changed) has an item of revision \(stored.modRevision)")
+            }
+            let key = [UInt8](stored.key)
+            guard !absent.contains(key), !builder.contains(key) else { return }
+            guard !isDelete else { return _ = absent.insert(key) }
+            var item = KeyValueItem(
+                key: key, value: [UInt8](stored.value), createRevision: stored.createRevision, modRevision: changed,
+                version: stored.version)
+            if stored.lease != 0 {
+                let lease = LeaseID(rawValue: stored.lease)
+                if builder.contains(lease) { item.lease = lease } else { orphans = (orphans.count + 1, key) }
+            }
+            do {
+                try builder.add(item)
+            } catch {
+                absent.insert(key)
+                addProblem("key \(Self.quoted(key)): \(error)")
+            }
+        }
+        guard orphans.count > 0 else { return }
+        warnings.append(
+            "keys whose lease is not in the file stay until you delete them, as in etcd: \(orphans.count), such as "
+                + Self.quoted(orphans.example))
+    }
+
+    /// Refuses only what no store can reach, so that each of our own snapshots can be restored.
+    private mutating func checkLimits(of machine: KeyValueMachine) {
+        for lease in machine.leases where lease.keyCount > KeyValueLimits.leaseKeys {
+            let excess = "lease \(lease.id) has \(lease.keyCount) keys, and the limit is \(KeyValueLimits.leaseKeys)"
+            // One transaction can take a lease over its limit.
+            if lease.keyCount > KeyValueLimits.leaseKeys + KeyValueLimits.nestedOperations {
+                addProblem(excess)
+            } else {
+                warnings.append(excess + "; it takes no more")
+            }
+        }
+        let status = machine.status
+        guard status.isOverLimit else { return }
+        warnings.append(
+            "the store has \(status.bytes) bytes, and its limit is \(status.limits.sizeBytes); it refuses puts until "
+                + "you raise that with 'raftctl store limits --size'")
+    }
+
+    private mutating func addProblem(_ problem: @autoclosure () -> String) {
+        problemCount += 1
+        if problemCount <= Self.namedProblems { problems.append(problem()) }
+    }
+
+    // MARK: Fields
+
+    private static func revision(in key: UnsafeRawBufferPointer) throws -> Revision {
+        guard key.count == 17 || key.count == 18 && key[17] == UInt8(ascii: "t"), key[8] == UInt8(ascii: "_"),
+            key[0] < 128
+        else { throw Damage("a revision is not valid") }
+        return Revision(bigEndian: key.loadUnaligned(as: Revision.self))
+    }
+
+    private static func decode<Value: SwiftProtobuf.Message>(_ bytes: UnsafeRawBufferPointer, as: Value.Type) throws
+        -> Value
+    {
+        do {
+            return try Value(serializedBytes: [UInt8](bytes), partial: true)
+        } catch {
+            throw Damage("a row is not valid protobuf (\(error))")
+        }
+    }
+
+    /// Returns the beginning of a key, without control characters.
+    private static func quoted(_ key: [UInt8]) -> String {
+        String(decoding: key.prefix(200), as: UTF8.self).debugDescription + (key.count > 200 ? "…" : "")
+    }
+}
+#endif

@@ -1,0 +1,92 @@
+#if Etcd
+import Dispatch
+import FoundationEssentials
+import NIOCore
+import RaftCore
+import RaftKeyValue
+
+/// A call of Snapshot. It sends a copy of the store as a file from which etcd can start, as fast as the client reads.
+final class SnapshotStream: CallHandler {
+    /// The state that the snapshots of a gateway share.
+    struct Shared {
+        /// The number of snapshots that are being sent. Each keeps an old state in memory.
+        var count = 0
+        /// Runs work on another thread; not on the worker's, where lists would wait for it. Tests replace it.
+        var offload: (@escaping @Sendable () -> Void) -> Void = { [queue = DispatchQueue(label: "etcd-snapshot")] in
+            queue.async(execute: $0)
+        }
+    }
+
+    /// The size of a reply. Clients of gRPC refuse more than 4 MiB, and a page can be larger.
+    private static var partBytes: Int { 512 << 10 }
+
+    private let call: Call
+    private let server: EtcdServer
+    private var header = PBHeader()
+    /// The rest of the file while it waits for the client. Nil while the other thread has it.
+    private var waiting: (piece: ArraySlice<UInt8>, writer: BoltWriter, since: NIODeadline)?
+
+    init(_ call: Call, in server: EtcdServer) {
+        self.call = call
+        self.server = server
+    }
+
+    func start() {
+        call.handler = self
+        // A cluster that has lost its quorum needs a backup most.
+        let hasLostLeader = server.node.hasLostLeader(at: server.loop.now)
+        server.batches.read(linearizable: !hasLostLeader, for: call) { [self] machine in
+            guard server.snapshots.count < server.options.limits.snapshots else { throw EtcdError.tooManyRequests }
+            server.snapshots.count += 1
+            header = server.node.header.at(machine.revision)
+            makePiece { try BoltWriter(buckets: SnapshotExport.buckets(of: machine)) }
+        }
+    }
+
+    private func makePiece(with makeWriter: @escaping @Sendable () throws -> BoltWriter) {
+        let promise = server.loop.makePromise(of: ([UInt8]?, BoltWriter).self)
+        server.snapshots.offload {
+            do {
+                var writer = try makeWriter()
+                let piece = try writer.next()
+                promise.succeed((piece, writer))
+            } catch {
+                promise.fail(error)
+            }
+        }
+        promise.futureResult.assumeIsolated().whenComplete { [self] result in
+            if case .success((let piece?, let writer)) = result, !call.hasEnded {
+                waiting = (piece[...], writer, server.loop.now)
+                return resumeReplies()
+            }
+            server.snapshots.count -= 1
+            if case .failure(let error) = result { call.fail(error) } else { call.finish() }
+        }
+    }
+
+    func resumeReplies() {
+        while call.hasRoom, let (piece, writer, _) = waiting {
+            guard !piece.isEmpty else {
+                waiting = nil
+                return makePiece { writer }
+            }
+            let rest = piece.dropFirst(Self.partBytes)
+            waiting = (rest, writer, server.loop.now)
+            var part = PBSnapshotPart()
+            part.header = header
+            part.version = EtcdGateway.version
+            part.blob = Data(piece.prefix(Self.partBytes))
+            part.remainingBytes = UInt64(writer.remainingBytes + rest.count)
+            call.send(part)
+        }
+    }
+
+    /// A gateway has few slots for snapshots, so a client that does not read loses its slot.
+    func tick(at now: NIODeadline) {
+        guard let waiting, now - waiting.since >= server.options.limits.stall else { return }
+        call.fail(EtcdError(.deadlineExceeded, "the client has stopped reading the snapshot"))
+    }
+
+    func callEnded() { if waiting.take() != nil { server.snapshots.count -= 1 } }
+}
+#endif
