@@ -47,6 +47,14 @@ struct AdviceTests {
         #expect(!text.contains("raftd@") && !text.contains("raftd recover"))
     }
 
+    @Test("A member that is short of room is told to delete data only while it can apply that")
+    func deletion() throws {
+        let short = try cluster(.systemd).short(2)
+        #expect(Diagnosis(short.view()).text(isVerbose: false).contains("delete data"))
+        let halted = Diagnosis(short.halted(2).view()).text(isVerbose: false)
+        #expect(halted.contains("grow its volume") && !halted.contains("delete data"))
+    }
+
     @Test("A member's own word counts, also when it is gone, and a name is not guessed without a pattern")
     func mixed() throws {
         let unit = Deployment(of: 3, .systemd, name: "third")

@@ -93,10 +93,12 @@ extension Diagnosis {
                 advice: "free some space outside its data directory, or shorten its log; it resumes by itself",
                 run: compact)
         } else if status.isShortOfRoom {
+            // A halted state machine would not reach the command that deletes.
+            let deletion = status.halt == nil ? "delete data in small parts, " : ""
             add(
                 .diskLow, isQuorumShort ? .critical : .warning,
                 saying: "node \(id) is short of room: its disk has less than raft.diskReserve free",
-                advice: "delete data in small parts, grow its volume, or free some space outside its data directory",
+                advice: deletion + "grow its volume, or free some space outside its data directory",
                 run: deployment.freeSpace)
         } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {
             // Not `compact`: it first writes a snapshot, which can fill the disk.
