@@ -71,6 +71,7 @@ struct UsageTests {
             ("--timeout 5 status", "such as 30s"), ("lease grant 30", "such as 30s"), ("member add 4", "4=unix:"),
             ("member remove x", "the number of a node"), ("member change x", "4=tcp:"),
             ("put a", "'<value>'; example: raftctl put colour red"), ("get a b", "example: raftctl get colour"),
+            ("restore monday.backup", "see raftd restore --help"),
             ("trace --level loud", "write one of trace, debug, "),
         ])
     func corrections(line: String, correction: String) {

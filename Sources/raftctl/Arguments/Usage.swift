@@ -40,6 +40,9 @@ extension Raftctl {
                 name: type._commandName, example: type.configuration.example,
                 subcommands: type.configuration.subcommands.map(outline))
         }
+        if let command = arguments.first, ["restore", "recover", "inspect"].contains(command) {
+            return "'\(command)' is a command of the daemon, on the host of a node: see raftd \(command) --help"
+        }
         let advice = UsageAdvice(for: outline(Self.self), help: helpMessage(), forms: forms)
         return EscapedText.line(advice.line(for: message(for: error), arguments: arguments))
     }
