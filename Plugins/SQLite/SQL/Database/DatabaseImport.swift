@@ -108,7 +108,8 @@ extension ReplicatedDatabase {
     private static func require(none problems: [String], in file: String) throws {
         guard !problems.isEmpty else { return }
         let head = "\(file) cannot be replicated as it is; change this in a copy, with sqlite3:"
-        throw StorageError(.foreign, ([head] + problems).joined(separator: "\n  "))
+        // The semicolons keep the problems apart where an error is printed on one line.
+        throw StorageError(.foreign, head + "\n  " + problems.joined(separator: ";\n  "))
     }
 
     private static func problems(ofFormat source: RawConnection) throws -> [String] {
