@@ -23,8 +23,7 @@ let tls: [Target.Dependency] = [
     .product(name: "Crypto", package: "swift-crypto", condition: .when(traits: ["TLS"])),
 ]
 let etcdProtocols: [Target.Dependency] = [
-    .product(name: "NIOHPACK", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
-    .product(name: "NIOHTTP2", package: "swift-nio-http2", condition: .when(traits: ["Etcd"])),
+    .target(name: "CNghttp2", condition: .when(traits: ["Etcd"])),
     .product(name: "SwiftProtobuf", package: "swift-protobuf", condition: .when(traits: ["Etcd"])),
     .product(name: "Crypto", package: "swift-crypto", condition: .when(traits: ["Etcd"])),
 ]
@@ -111,7 +110,10 @@ let sources: [Target] = [
     plugin(
         "RaftEtcd",
         core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftFiles", "RaftKeyValue", nioCore, nioHTTP1],
-        in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto"]),
+        in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto", "CNghttp2"]),
+    .systemLibrary(
+        name: "CNghttp2", path: "Plugins/Etcd/CNghttp2", pkgConfig: "libnghttp2",
+        providers: [.apt(["libnghttp2-dev"]), .brew(["libnghttp2"])]),
     pluginPart("RaftSQLite", ["RaftCore", "RaftFiles", "RaftTracing", sqlite], in: "Plugins/SQLite/SQL"),
     pluginPart(
         "RaftGRDB", ["RaftCore", "RaftCoding", "RaftTracing", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),
@@ -250,7 +252,7 @@ let package = Package(
             description: "Encrypts TCP with mutual TLS; builds BoringSSL and swift-certificates, for some minutes."),
         .trait(
             name: "Etcd",
-            description: "Lets raftd speak etcd's API; builds swift-nio-http2, swift-protobuf and swift-crypto."),
+            description: "Lets raftd speak etcd's API; builds swift-protobuf and swift-crypto, and needs libnghttp2."),
         .trait(name: "SQLite", description: "Replicates SQLite databases; builds GRDB, and needs libsqlite3."),
         .default(enabledTraits: ["Journald"]),
         .trait(name: "MaxTraceLevelDebug", description: "Compiles out events and swift-log records below debug."),
@@ -267,7 +269,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.0"),
-        .package(url: "https://github.com/apple/swift-nio-http2", from: "1.46.0"),
         .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0", traits: []),
         .package(url: "https://github.com/apple/swift-collections", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0", traits: maxLogLevels),

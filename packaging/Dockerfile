@@ -4,7 +4,7 @@
 #
 # The image has no settings. Mount them at /etc/raftd/node.yaml, and a volume at /data.
 FROM swift:6.3-noble AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends make pkg-config liblmdb-dev libsqlite3-dev libsystemd-dev
+RUN apt-get update && apt-get install --yes --no-install-recommends make pkg-config liblmdb-dev libnghttp2-dev libsqlite3-dev libsystemd-dev
 WORKDIR /source
 COPY . .
 # The symbols stay, because they are needed to analyse core dumps.
@@ -15,7 +15,7 @@ RUN --mount=type=cache,target=/source/.build,sharing=locked \
 
 FROM ubuntu:24.04
 # The health check of Compose uses curl.
-RUN apt-get update && apt-get install --yes --no-install-recommends curl liblmdb0 libsystemd0 \
+RUN apt-get update && apt-get install --yes --no-install-recommends curl liblmdb0 libnghttp2-14 libsystemd0 \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -o 10001 -g 10001 -m 700 /data
 COPY --from=build /programs/ /usr/local/bin/

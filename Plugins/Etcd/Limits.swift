@@ -27,6 +27,8 @@ struct Limits: Sendable {
     var pipelinedRequests = 64
     /// The number of snapshots that are sent at a time.
     var snapshots = 4
+    /// The number of frames of HTTP/2, other than data, that may wait for a client which reads nothing.
+    var queuedFrames: Int { 3 * callsOfConnection + 1000 }
 
     /// The time after which reads, replies and watches let other work of the event loop go first.
     var turn = TimeAmount.milliseconds(5)

@@ -2,8 +2,6 @@
 import Foundation
 import NIOCore
 import NIOEmbedded
-import NIOHPACK
-import NIOHTTP2
 import RaftCore
 import RaftDaemon
 import RaftKeyValue
@@ -86,26 +84,32 @@ final class Client {
     let socket: EmbeddedChannel
     /// The bytes that a client without HTTP/2 has received.
     var text = ""
-    private(set) var hasGoAway = false
+    /// The frames other than data that the client has received.
+    private(set) var frames: [Frame] = []
+    var answersPings = true
+    var hasGoAway: Bool { frames.contains { $0.kind == .goAway } }
     fileprivate unowned let gateway: EmbeddedGateway
-    private let frames: EmbeddedChannel?
-    private var streams: [HTTP2StreamID: ClientStream] = [:]
+    private let decoder: FrameDecoder?
+    private var unsent = ByteBuffer()
+    private var streams: [Int32: ClientStream] = [:]
 
     fileprivate init(of gateway: EmbeddedGateway, role: ClientRole, http2: Bool, usesTLS: Bool) throws {
         self.gateway = gateway
         socket = EmbeddedChannel(loop: gateway.loop)
-        frames = http2 ? EmbeddedChannel(handler: NIOHTTP2Handler(mode: .client), loop: gateway.loop) : nil
-        for channel in [socket, frames] {
-            channel?.connect(to: try .init(unixDomainSocketPath: "/test"), promise: nil)
-        }
+        decoder = http2 ? FrameDecoder() : nil
+        socket.connect(to: try .init(unixDomainSocketPath: "/test"), promise: nil)
         try gateway.server.accept(socket, as: role, usesTLS: usesTLS).servesOnlyPages = gateway.isClosed
-        write(.windowUpdate(windowSizeIncrement: 1 << 30), to: .rootStream)
+        guard http2 else { return }
+        unsent.writeString("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+        write(Frame(.settings))
+        write(Frame(.windowUpdate, number: 1 << 30))
     }
 
-    func disconnect() { for channel in [socket, frames] { channel?.close(promise: nil) } }
+    func disconnect() { socket.close(promise: nil) }
 
-    func write(_ payload: HTTP2Frame.FramePayload, to stream: HTTP2StreamID) {
-        frames?.writeAndFlush(HTTP2Frame(streamID: stream, payload: payload), promise: nil)
+    func write(_ frame: Frame, times: Int = 1) {
+        let bytes = frame.bytes
+        for _ in 0..<times { unsent.writeImmutableBuffer(bytes) }
     }
 
     /// Sends bytes, and returns those that have come since the last call.
@@ -118,37 +122,37 @@ final class Client {
 
     fileprivate func carryBytes() -> Bool {
         var hasMoved = false
-        var sent = ByteBuffer()
-        while let bytes = try? frames?.readOutbound(as: ByteBuffer.self) { sent.writeImmutableBuffer(bytes) }
+        let sent = exchange(&unsent, with: ByteBuffer())
         if sent.readableBytes > 0, socket.isActive {
             _ = try? socket.writeInbound(sent)
             hasMoved = true
         }
         while let bytes = try? socket.readOutbound(as: ByteBuffer.self) {
-            if let frames { _ = try? frames.writeInbound(bytes) } else { text += String(buffer: bytes) }
+            if let decoder { decoder.append(bytes) } else { text += String(buffer: bytes) }
             hasMoved = true
         }
-        while let frame = try? frames?.readInbound(as: HTTP2Frame.self) {
-            if case .goAway = frame.payload { hasGoAway = true }
-            streams[frame.streamID]?.receive(frame.payload)
+        while let frame = decoder?.next() {
+            if frame.kind != .data { frames.append(frame) }
+            if frame.kind == .settings, frame.flags == 0 { write(Frame(.settings, flags: Frame.ack)) }
+            if frame.kind == .ping, frame.flags == 0, answersPings { write(Frame(.ping, flags: Frame.ack, frame.body)) }
+            streams[frame.stream]?.receive(frame)
         }
         return hasMoved
     }
 
     /// Begins a call. Nothing moves until its replies are asked for.
-    func open(_ name: String, _ request: (any SwiftProtobuf.Message)? = nil, headers: HPACKHeaders = [:]) throws
+    func open(_ name: String, _ request: (any SwiftProtobuf.Message)? = nil, headers: [String: String] = [:]) throws
         -> ClientStream
     {
-        let stream = ClientStream(HTTP2StreamID(2 * streams.count + 1), of: self)
+        let stream = ClientStream(Int32(2 * streams.count + 1), of: self)
         streams[stream.id] = stream
         let package =
             name.hasPrefix("Lock") ? "v3lockpb" : name.hasPrefix("Election") ? "v3electionpb" : "etcdserverpb"
-        var all: HPACKHeaders = [
+        let usual = [
             ":method": "POST", ":scheme": "http", ":path": "/\(package).\(name)",
             "content-type": "application/grpc",
         ]
-        all.add(contentsOf: headers)
-        write(.headers(.init(headers: all)), to: stream.id)
+        write(Frame(headers: usual.merging(headers) { $1 }, on: stream.id))
         if let request { try stream.send(request, isLast: true) }
         return stream
     }
@@ -181,16 +185,19 @@ final class Client {
 
 /// The client's side of one call.
 final class ClientStream {
-    let id: HTTP2StreamID
+    let id: Int32
     /// Whether the client reads. If not, the stream's window closes after 64 KiB.
     var reads = true { didSet { openWindow() } }
     private unowned let client: Client
-    private var received = RequestBuffer()
+    /// The frames that wait for the server's window.
+    private(set) var unsent: [Frame] = []
+    private var sendWindow = HTTP2Codec.streamWindow
+    var received = RequestBuffer()
     private var usedWindow = 0
     private var ending: EtcdError?
     private(set) var hasEnded = false
 
-    fileprivate init(_ id: HTTP2StreamID, of client: Client) {
+    fileprivate init(_ id: Int32, of client: Client) {
         self.id = id
         self.client = client
     }
@@ -205,11 +212,23 @@ final class ClientStream {
     }
 
     func send(bytes: ByteBuffer, isLast: Bool = false) {
-        client.write(.data(.init(data: .byteBuffer(bytes), endStream: isLast)), to: id)
+        var bytes = bytes
+        repeat {
+            let body = bytes.readSlice(length: min(bytes.readableBytes, 16384)) ?? ByteBuffer()
+            unsent.append(Frame(.data, flags: isLast && bytes.readableBytes == 0 ? Frame.end : 0, on: id, body))
+        } while bytes.readableBytes > 0
+        sendWithinWindow()
+    }
+
+    private func sendWithinWindow() {
+        while let frame = unsent.first, frame.body.readableBytes <= sendWindow {
+            sendWindow -= frame.body.readableBytes
+            client.write(unsent.removeFirst())
+        }
     }
 
     func cancel() {
-        client.write(.rstStream(.cancel), to: id)
+        client.write(Frame(.reset, on: id, number: 8))
         client.gateway.settle()
     }
 
@@ -223,21 +242,24 @@ final class ClientStream {
         return replies
     }
 
-    fileprivate func receive(_ payload: HTTP2Frame.FramePayload) {
-        if case .data(let frame) = payload, case .byteBuffer(let bytes) = frame.data {
-            received.append(bytes)
-            usedWindow += bytes.readableBytes
+    fileprivate func receive(_ frame: Frame) {
+        if frame.kind == .data {
+            received.append(frame.body)
+            usedWindow += frame.body.readableBytes
             openWindow()
-        } else if case .headers(let frame) = payload, frame.endStream {
-            hasEnded = true
-            let code = frame.headers.first(name: "grpc-status").flatMap { Int32($0) }.flatMap(EtcdError.Code.init)
-            ending = code.map { EtcdError($0, frame.headers.first(name: "grpc-message") ?? "") }
+        } else if frame.kind == .windowUpdate {
+            sendWindow += frame.numbers[0]
+            sendWithinWindow()
         }
+        guard frame.flags & Frame.end != 0 else { return }
+        hasEnded = true
+        let code = frame.headers["grpc-status"].flatMap { Int32($0) }.flatMap(EtcdError.Code.init)
+        ending = code.map { EtcdError($0, frame.headers["grpc-message"] ?? "") }
     }
 
     private func openWindow() {
         guard reads, usedWindow > 30_000 else { return }
-        client.write(.windowUpdate(windowSizeIncrement: exchange(&usedWindow, with: 0)), to: id)
+        client.write(Frame(.windowUpdate, on: id, number: exchange(&usedWindow, with: 0)))
     }
 }
 

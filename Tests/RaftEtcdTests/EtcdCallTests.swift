@@ -2,8 +2,6 @@
 import Foundation
 import NIOCore
 import NIOEmbedded
-import NIOHPACK
-import NIOHTTP2
 import RaftCore
 import RaftKeyValue
 import RaftTesting
@@ -175,17 +173,6 @@ struct EtcdCallTests {
             #expect(gateway.server.unsentBytes < 500_000)
             gateway.advance(by: .seconds(32))
             #expect(!client.socket.isActive && other.socket.isActive)
-        }
-    }
-
-    @Test("A client may send far more pings and resets than swift-nio-http2 allows by default")
-    func pings() throws {
-        try EmbeddedGateway.run { _, client in
-            for _ in 0..<300 {
-                client.write(.ping(HTTP2PingData(), ack: false), to: .rootStream)
-                try client.open("KV/Put").cancel()
-            }
-            try client.put("a")
         }
     }
 

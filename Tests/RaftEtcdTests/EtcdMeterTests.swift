@@ -1,5 +1,4 @@
 #if Etcd
-import NIOHPACK
 import RaftCore
 import RaftTesting
 import RaftTracing

@@ -1,7 +1,6 @@
 #if Etcd
 import NIOCore
 import NIOEmbedded
-import NIOHPACK
 import RaftCore
 import RaftMembership
 import RaftTesting

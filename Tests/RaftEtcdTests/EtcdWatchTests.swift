@@ -2,7 +2,6 @@
 import Foundation
 import NIOCore
 import NIOEmbedded
-import NIOHPACK
 import RaftCore
 import RaftKeyValue
 import RaftTesting

@@ -77,7 +77,7 @@ enum Route {
         ("etcdserverpb.KV/RangeStream", "kv/rangestream", "this server has no RangeStream: use Range with a limit"),
     ]
 
-    private static let grpc = Dictionary(uniqueKeysWithValues: calls.map { ("/" + $0.grpc, $0.method) })
+    private static let grpc = calls.map { (path: Array("/\($0.grpc)".utf8), method: $0.method) }
     private static let json = Dictionary(
         uniqueKeysWithValues: calls.map { ($0.json[...], $0.method) } + [
             ("kv/lease/revoke", .revoke), ("kv/lease/timetolive", .timeToLive), ("kv/lease/leases", .leases),
@@ -94,10 +94,15 @@ enum Route {
         }
     }
 
-    static func method(grpc path: String) throws(EtcdError) -> Method {
-        if let method = grpc[path] { return method }
+    static func method(grpc path: UnsafeRawBufferPointer) -> Method? {
+        // The frequent calls come first, so this is quicker than a hash.
+        grpc.first { $0.path.count == path.count && $0.path.elementsEqual(path) }?.method
+    }
+
+    /// Returns the error for a path that has no method.
+    static func refusal(grpc path: String) -> EtcdError {
         let text = advice.first { path.hasPrefix("/" + $0.grpc) }?.text
-        throw EtcdError(.unimplemented, text ?? "this call is not a part of etcd's v3 API as this server speaks it")
+        return EtcdError(.unimplemented, text ?? "this call is not a part of etcd's v3 API as this server speaks it")
     }
 
     static func method(http verb: String, _ target: String) throws(EtcdError) -> Method {

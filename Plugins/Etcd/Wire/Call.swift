@@ -88,8 +88,7 @@ final class Call {
     var hasAllInput: Bool { inputPhase != .arriving }
     /// The memory of the last request, once it is decoded.
     var requestBytes = 0
-    /// The bytes of HTTP/2's window that the client has used.
-    var usedWindow = 0
+    var stream = HTTP2Stream()
 
     private var outgoing: [ByteBuffer] = []
     private var unsentBytes = 0
@@ -107,7 +106,9 @@ final class Call {
     init(_ id: Int, _ head: RequestHead, on connection: Connection) {
         let route = Result { () throws(EtcdError) -> Method in
             if head.hasOrigin, !connection.usesTLS { throw EtcdError.webPage }
-            return head.isGRPC ? try Route.method(grpc: head.path) : try Route.method(http: head.verb, head.path)
+            guard head.isGRPC else { return try Route.method(http: head.verb, head.path) }
+            guard let method = head.grpcMethod else { throw Route.refusal(grpc: head.path) }
+            return method
         }
         let now = connection.server.loop.now
         self.id = id
@@ -292,6 +293,7 @@ final class Call {
     func close() {
         end(in: .closed)
         for bytes in exchange(&outgoing, with: []) { addUnsent(-bytes.readableBytes) }
+        if !stream.isEmpty { addUnsent(-exchange(&stream, with: HTTP2Stream()).countedBytes) }
     }
 
     private func end(in phase: ReplyPhase) {
@@ -355,21 +357,20 @@ final class Call {
             isLast: hasEnded)
     }
 
-    /// Returns the promise for the write of some bytes of the body, which count as unsent until it is complete.
-    func promise(forWriting bytes: Int) -> EventLoopPromise<Void>? {
-        // The number of calls bounds short replies well enough, and most calls so need no promise.
-        guard method.givesStream || bytes > 512 else {
-            addUnsent(-bytes)
-            return nil
-        }
-        let promise = server.loop.makePromise(of: Void.self)
-        promise.futureResult.assumeIsolated().whenComplete { [self] _ in
-            let hadRoom = hasRoom
-            connection.lastProgress = server.loop.now
-            addUnsent(-bytes)
-            if !hadRoom, hasRoom { resume() }
-        }
-        return promise
+    /// Returns whether some bytes of the body count as unsent until ``handleSent(_:)``. If not, they stop counting now.
+    func countsUntilSent(_ bytes: Int) -> Bool {
+        if method.givesStream || bytes > 512 { return true }
+        // The number of calls bounds short replies well enough.
+        addUnsent(-bytes)
+        return false
+    }
+
+    /// Records that the socket has taken some bytes of the body, or is closed.
+    func handleSent(_ bytes: Int) {
+        let isWaiting = handler != nil && !hasRoom
+        connection.lastProgress = server.loop.now
+        addUnsent(-bytes)
+        if isWaiting, hasRoom { resume() }
     }
 
     private func addUnsent(_ bytes: Int) {

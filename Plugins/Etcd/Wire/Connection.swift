@@ -71,9 +71,9 @@ final class Connection {
         if http2 {
             // A client of gRPC would take the first frame as the sign that it can send calls.
             guard !servesOnlyPages else { throw EtcdError.cannotServe }
-            let handler = HTTP2Transport(self)
+            let handler = try HTTP2Transport(self)
             transport = handler
-            try pipeline.addHandlers(HTTP2Transport.makeCodec(limits), handler)
+            try pipeline.addHandler(handler)
         } else {
             let handler = HTTP1Transport(self)
             transport = handler

@@ -113,7 +113,7 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
             // A line of a stream must be one chunk.
             let size = call.method.givesStream ? bytes.readableBytes : Connection.pieceBytes
             while bytes.readableBytes > 0, let piece = bytes.readSlice(length: min(bytes.readableBytes, size)) {
-                let promise = call.promise(forWriting: piece.readableBytes)
+                let promise = promise(forWriting: piece.readableBytes, of: call)
                 if wantsBody { write(.body(.byteBuffer(piece)), promise: promise) } else { promise?.succeed() }
             }
         }
@@ -122,6 +122,13 @@ final class HTTP1Transport: ChannelDuplexHandler, Transport {
         if isLastCall { connection.closeWhenIdle() }
         // This may begin the next call.
         write(.end(nil))
+    }
+
+    private func promise(forWriting bytes: Int, of call: Call) -> EventLoopPromise<Void>? {
+        guard call.countsUntilSent(bytes) else { return nil }
+        let promise = connection.server.loop.makePromise(of: Void.self)
+        promise.futureResult.assumeIsolated().whenComplete { _ in call.handleSent(bytes) }
+        return promise
     }
 
     func beginShutdown() {

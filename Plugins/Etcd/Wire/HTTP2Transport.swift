@@ -1,52 +1,56 @@
 #if Etcd
+import CNghttp2
 import NIOCore
-import NIOHPACK
-import NIOHTTP2
 
-/// Serves gRPC and JSON on the frames of HTTP/2. A stream is a ``Call``, and has no channel of its own.
-final class HTTP2Transport: ChannelInboundHandler, Transport {
-    typealias InboundIn = HTTP2Frame
+/// Serves gRPC and JSON on HTTP/2. A stream is a ``Call``, and has no channel of its own.
+///
+/// Frames are made only in `flush`, at the end of a turn of the event loop, and only while the socket takes them.
+final class HTTP2Transport: ChannelDuplexHandler, Transport {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = Never
 
-    /// The bytes that a client may send to a stream that takes no requests at the moment.
-    private static var streamWindow: Int { 512 << 10 }
-    /// The window of the connection never stops a client: one stream must not delay the others.
-    private static var connectionWindow: Int { 1 << 30 }
-    private static let grpcHeaders: HPACKHeaders = [":status": "200", "content-type": "application/grpc"]
-    private static let success: HPACKHeaders = ["grpc-status": "0"]
-    private static let farewell = HTTP2PingData(withInteger: 0x6279_65)
-
-    private let connection: Connection
-    private var context: ChannelHandlerContext?
-    private var lastStream = HTTP2StreamID.rootStream
-    private var hasSettings = false
-    private var isWideningWindow = false
-    private var awaitsFarewell = false
-
-    init(_ connection: Connection) { self.connection = connection }
-
-    static func makeCodec(_ limits: Limits) -> NIOHTTP2Handler {
-        var connection = NIOHTTP2Handler.ConnectionConfiguration()
-        connection.initialSettings = [
-            HTTP2Setting(parameter: .maxConcurrentStreams, value: limits.callsOfConnection),
-            HTTP2Setting(parameter: .initialWindowSize, value: streamWindow),
-            HTTP2Setting(parameter: .maxHeaderListSize, value: 16 << 10),
-        ]
-        // These checks protect the servers behind a proxy. Here no header is passed on.
-        connection.headerBlockValidation = .disabled
-        connection.contentLengthValidation = .disabled
-        // A client that sends pings or requests, and reads nothing, is closed at this number of unsent frames.
-        connection.maximumBufferedControlFrames = 3 * limits.callsOfConnection + 1000
-        connection.maximumRecentlyResetStreams = 1024
-        // Clients in Go send a ping whenever data arrives, and may cancel all their calls at once.
-        connection.controlFrameRateLimit.maximumCount = 5000
-        connection.controlFrameRateLimit.windowLength = .milliseconds(100)
-        var streams = NIOHTTP2Handler.StreamConfiguration()
-        streams.streamResetFrameRateLimit.maximumCount = 2 * limits.callsOfConnection
-        streams.streamResetFrameRateLimit.windowLength = .milliseconds(200)
-        return NIOHTTP2Handler(mode: .server, connectionConfiguration: connection, streamConfiguration: streams)
+    private enum Phase {
+        case awaitingSettings
+        case open
+        /// The first GOAWAY is queued.
+        case announcingShutdown
+        /// A ping follows the first GOAWAY. After its answer, no further stream is on its way.
+        case awaitingPing
+        /// The client has been told the last stream that is served.
+        case closing
     }
 
-    var idleTimeout: TimeAmount? { hasSettings ? nil : connection.server.options.limits.stall }
+    /// The size at which a write takes no further frame. With the last frame it fits a buffer of 256 KiB.
+    private static var writeBytes: Int { 239 << 10 }
+
+    private let connection: Connection
+    private let codec: HTTP2Codec
+    private var context: ChannelHandlerContext?
+    private var phase = Phase.awaitingSettings
+    private var floods: FloodGuard
+    private var lastStream: Int32 = 0
+
+    /// The bytes that the codec is reading, and the time of their arrival.
+    private var input: ByteBuffer?
+    private var arrival = NIODeadline.distantPast
+    /// The length of the frame that is being read, if it ends its stream.
+    private var lengthOfLastFrame: Int?
+    /// Whether the call has been told that this frame ends its stream.
+    private var hasPassedEnd = false
+    private var head = RequestHead()
+    private var headerBytes = 0
+
+    /// The pieces of bodies that end in the write that is being made.
+    private var pieces: [(call: Call, bytes: Int)] = []
+    private var lastWriteBytes = 0
+
+    init(_ connection: Connection) throws {
+        self.connection = connection
+        codec = try HTTP2Codec(connection.server.options.limits)
+        floods = FloodGuard(connection.server.options.limits)
+    }
+
+    var idleTimeout: TimeAmount? { phase == .awaitingSettings ? connection.server.options.limits.stall : nil }
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
     func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
@@ -54,128 +58,227 @@ final class HTTP2Transport: ChannelInboundHandler, Transport {
     // MARK: Reading
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let frame = Self.unwrapInboundIn(data)
-        let id = Int(frame.streamID)
-        switch frame.payload {
-        case .headers(let block):
-            guard frame.streamID > lastStream else { return connection.calls[id]?.receive(nil, isLast: true) ?? () }
-            lastStream = frame.streamID
-            var head = RequestHead()
-            for (name, value, _) in block.headers { head.add(name, value) }
+        let bytes = Self.unwrapInboundIn(data)
+        input = bytes
+        arrival = context.eventLoop.now
+        bytes.withUnsafeReadableBytes { codec.receive($0, for: self) }
+        input = nil
+        if codec.hasFailed || codec.queuedFrames > connection.server.options.limits.queuedFrames { return abort() }
+        if codec.wantsWrite || codec.hasEnded { connection.server.flushSoon(connection) }
+    }
+
+    /// Returns false if the frame that begins now is a part of a flood.
+    func admitFrame(_ frame: nghttp2_frame_hd) -> Bool {
+        lengthOfLastFrame = frame.endsStream ? frame.length : nil
+        hasPassedEnd = false
+        return floods.admit(frame, at: arrival)
+    }
+
+    func beginHeaders() {
+        head = RequestHead()
+        headerBytes = 0
+    }
+
+    /// Returns false if the headers are too large. The library announces that limit, but does not check it.
+    func admitHeader(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        headerBytes += name.count + value.count + 32
+        guard headerBytes <= HTTP2Codec.headerBytes else { return false }
+        head.add(name, value)
+        return true
+    }
+
+    func handleData(_ bytes: UnsafeRawBufferPointer, on stream: Int32) {
+        codec.widenWindow(by: bytes.count)
+        guard let call = connection.calls[Int(stream)] else { return }
+        // Most requests are one whole frame, and so take one step.
+        hasPassedEnd = bytes.count == lengthOfLastFrame
+        call.stream.usedWindow += bytes.count
+        call.receive(input?.slice(at: bytes) ?? ByteBuffer(bytes: bytes), isLast: hasPassedEnd)
+        allowInput(for: call)
+    }
+
+    func handleFrame(_ header: nghttp2_frame_hd) {
+        let id = Int(header.stream_id)
+        switch header.kind {
+        case NGHTTP2_HEADERS where header.stream_id > lastStream:
+            // The client will take this call as not served, and may repeat it.
+            guard phase != .closing else { return }
+            lastStream = header.stream_id
             let call = connection.open(id, head)
-            if block.endStream { call.receive(nil, isLast: true) }
-        case .data(let body):
-            guard let call = connection.calls[id], case .byteBuffer(let bytes) = body.data else { return }
-            call.usedWindow += bytes.readableBytes + (body.paddingBytes.map { $0 + 1 } ?? 0)
-            call.receive(bytes, isLast: body.endStream)
-            allowInput(for: call)
-        case .settings where !hasSettings:
-            hasSettings = true
-            widenWindow(from: 65535)
-        case .ping(Self.farewell, ack: true) where awaitsFarewell:
-            // The client has seen the first GOAWAY, so no further stream is on its way.
-            awaitsFarewell = false
-            write(.goAway(lastStreamID: lastStream, errorCode: .noError, opaqueData: nil), to: .rootStream)
+            if header.endsStream { call.receive(nil, isLast: true) }
+        case NGHTTP2_HEADERS: connection.calls[id]?.receive(nil, isLast: true)
+        case NGHTTP2_DATA where header.endsStream && !hasPassedEnd: connection.calls[id]?.receive(nil, isLast: true)
+        case NGHTTP2_SETTINGS where phase == .awaitingSettings: phase = .open
+        case NGHTTP2_PING where phase == .awaitingPing && header.has(NGHTTP2_FLAG_ACK):
+            phase = .closing
+            codec.goAway(after: lastStream)
             connection.closeWhenIdle()
         default: break
         }
     }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        if let update = event as? NIOHTTP2WindowUpdatedEvent {
-            guard update.streamID == .rootStream, let size = update.inboundWindowSize else { return }
-            if size > Self.connectionWindow / 2 { isWideningWindow = false } else { widenWindow(from: size) }
-        } else if let closed = event as? StreamClosedEvent {
-            connection.remove(Int(closed.streamID))
-        }
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        if !(error is NIOHTTP2Errors.StreamError) { connection.close() }
-    }
-
-    // The codec flushes at the end of each read, so these updates need no flush.
-
-    private func widenWindow(from size: Int) {
-        guard !exchange(&isWideningWindow, with: true) else { return }
-        write(.windowUpdate(windowSizeIncrement: Self.connectionWindow - size), to: .rootStream)
-    }
-
     func allowInput(for call: Call) {
-        guard call.usedWindow >= Self.streamWindow / 2, call.wantsInput, !call.hasAllInput, !call.hasEnded else {
-            return
-        }
-        write(.windowUpdate(windowSizeIncrement: exchange(&call.usedWindow, with: 0)), to: HTTP2StreamID(call.id))
+        guard call.stream.usedWindow >= HTTP2Codec.streamWindow / 2, call.wantsInput, !call.hasAllInput, !call.hasEnded
+        else { return }
+        codec.widenWindow(of: Int32(call.id), by: exchange(&call.stream.usedWindow, with: 0))
     }
 
     // MARK: Writing
 
     func write(_ output: Call.Output, of call: Call) {
-        let stream = HTTP2StreamID(call.id)
+        let id = Int32(call.id)
         let isGRPC = call.format == .grpc
-        let isOnlyTrailers = isGRPC && output.isFirst && output.body.isEmpty
-        if output.isFirst, !isOnlyTrailers {
-            let headers =
-                isGRPC ? Self.grpcHeaders : [":status": "\(call.httpStatus)", "content-type": call.contentType]
-            write(.headers(.init(headers: headers)), to: stream)
+        let wasEmpty = call.stream.isEmpty
+        call.stream.append(output)
+        if output.isFirst, output.isLast { call.stream.isCounted = call.countsUntilSent(call.stream.countedBytes) }
+        // Otherwise the codec is still asking for the body.
+        guard wasEmpty else { return }
+        if isGRPC, output.body.isEmpty {
+            codec.endReply(on: id, trailers: Self.trailers(for: call.failure, alone: output.isFirst))
+        } else if output.isFirst {
+            codec.beginReply(
+                on: id, headers: isGRPC ? nil : [(":status", "\(call.httpStatus)"), ("content-type", call.contentType)])
+        } else {
+            codec.continueReply(on: id)
         }
-        for var bytes in output.body {
-            while bytes.readableBytes > 0,
-                let piece = bytes.readSlice(length: min(bytes.readableBytes, Connection.pieceBytes))
-            {
-                let promise = call.promise(forWriting: piece.readableBytes)
-                write(.data(.init(data: .byteBuffer(piece))), to: stream, promise: promise)
-            }
-        }
-        guard output.isLast else { return }
-        let end: HTTP2Frame.FramePayload =
-            isGRPC
-            ? .headers(.init(headers: Self.trailers(for: call.failure, alone: isOnlyTrailers), endStream: true))
-            : .data(.init(data: .byteBuffer(ByteBuffer()), endStream: true))
-        write(end, to: stream, promise: call.hasAllInput ? nil : promiseToReset(call))
     }
 
-    /// Returns a promise that frees the stream of a client which still sends. An earlier reset would drop the
-    /// reply.
-    private func promiseToReset(_ call: Call) -> EventLoopPromise<Void> {
-        let loop = connection.server.loop
-        let promise = loop.makePromise(of: Void.self)
-        promise.futureResult.assumeIsolated().whenSuccess { [self] in
-            loop.assumeIsolated().execute { [self] in
-                guard connection.calls[call.id] != nil else { return }
-                write(.rstStream(.noError), to: HTTP2StreamID(call.id))
-                connection.server.flushSoon(connection)
-            }
+    /// Fills a frame of data, and returns its length.
+    func copyBody(of stream: Int32, to frame: UnsafeMutableRawBufferPointer, flags: inout UInt32) -> Int {
+        guard let call = connection.calls[Int(stream)] else {
+            return Int(NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE.rawValue)
         }
-        return promise
+        let (length, piece) = call.stream.copy(to: frame)
+        if piece > 0 { pieces.append((call, piece)) }
+        guard call.stream.isEmpty else { return length }
+        flags |= NGHTTP2_DATA_FLAG_EOF.rawValue
+        if !call.stream.isComplete || call.format == .grpc { flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM.rawValue }
+        if call.stream.isComplete, call.format == .grpc {
+            codec.endReply(on: stream, trailers: Self.trailers(for: call.failure, alone: false))
+        }
+        return length
     }
 
-    private static func trailers(for failure: EtcdError?, alone: Bool) -> HPACKHeaders {
-        if failure == nil, !alone { return success }
-        var headers = alone ? grpcHeaders : [:]
-        headers.add(name: "grpc-status", value: "\(failure?.code.rawValue ?? 0)")
+    /// Returns the last headers of a call of gRPC; nil for the usual ones.
+    private static func trailers(for failure: EtcdError?, alone: Bool) -> [(String, String)]? {
+        if failure == nil, !alone { return nil }
+        var headers = alone ? [(":status", "200"), ("content-type", "application/grpc")] : []
+        headers.append(("grpc-status", "\(failure?.code.rawValue ?? 0)"))
         guard let failure else { return headers }
         let encoded = failure.message.utf8.prefix(1000).map { byte in
             (32...126).contains(byte) && byte != UInt8(ascii: "%")
                 ? String(UnicodeScalar(byte)) : (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
         }
-        headers.add(name: "grpc-message", value: encoded.joined())
-        return headers
+        return headers + [("grpc-message", encoded.joined())]
+    }
+
+    func flush(context: ChannelHandlerContext) {
+        if context.channel.isWritable, codec.wantsWrite { writeFrames(context) }
+        context.flush()
+        if codec.hasFailed {
+            abort()
+        } else if codec.hasEnded {
+            // Calls are left only after an error.
+            if connection.calls.isEmpty { connection.closeWhenIdle() } else { connection.close() }
+        } else {
+            flushAgainIfNeeded(context)
+        }
+    }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) { flushAgainIfNeeded(context) }
+
+    private func flushAgainIfNeeded(_ context: ChannelHandlerContext) {
+        if context.channel.isWritable, codec.wantsWrite { connection.server.flushSoon(connection) }
+    }
+
+    private func writeFrames(_ context: ChannelHandlerContext) {
+        var bytes = context.channel.allocator.buffer(capacity: lastWriteBytes)
+        while bytes.readableBytes < Self.writeBytes, let frame = codec.nextFrame(for: self) { bytes.writeBytes(frame) }
+        lastWriteBytes = bytes.readableBytes
+        guard !pieces.isEmpty else { return context.write(NIOAny(bytes), promise: nil) }
+        let written = exchange(&pieces, with: [])
+        context.write(NIOAny(bytes)).assumeIsolated().whenComplete { _ in
+            for piece in written { piece.call.handleSent(piece.bytes) }
+        }
+    }
+
+    /// Queues the frames that would have overtaken this one.
+    func handleSentFrame(_ frame: nghttp2_frame_hd) {
+        if frame.endsStream, codec.isClientSending(on: frame.stream_id) {
+            codec.reset(frame.stream_id)
+        } else if frame.kind == NGHTTP2_GOAWAY, phase == .announcingShutdown {
+            phase = .awaitingPing
+            codec.ping()
+        }
+    }
+
+    // MARK: The end
+
+    func handleClose(of stream: Int32, isError: Bool) {
+        if isError { floods.countBrokenStream(at: arrival) }
+        connection.remove(Int(stream))
     }
 
     func beginShutdown() {
-        guard hasSettings else { return connection.close() }
-        awaitsFarewell = true
-        write(.goAway(lastStreamID: .maxID, errorCode: .noError, opaqueData: nil), to: .rootStream)
-        write(.ping(Self.farewell, ack: false), to: .rootStream)
-        context?.flush()
+        guard phase == .open else { return connection.close() }
+        phase = .announcingShutdown
+        codec.announceShutdown()
+        connection.server.flushSoon(connection)
     }
 
-    private func write(
-        _ payload: HTTP2Frame.FramePayload, to stream: HTTP2StreamID, promise: EventLoopPromise<Void>? = nil
-    ) {
-        guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
-        context.write(NIOAny(HTTP2Frame(streamID: stream, payload: payload)), promise: promise)
+    /// Closes the connection of a client that is beyond a limit. A failed codec makes no frames, not even this GOAWAY.
+    private func abort() {
+        guard let context = context.take() else { return }
+        var frame = ByteBuffer(bytes: [0, 0, 8, UInt8(NGHTTP2_GOAWAY.rawValue), 0, 0, 0, 0, 0])
+        frame.writeMultipleIntegers(lastStream, NGHTTP2_ENHANCE_YOUR_CALM.rawValue)
+        context.writeAndFlush(NIOAny(frame), promise: nil)
+        connection.close()
+    }
+}
+
+/// The part of a call that only HTTP/2 needs: its window, and the body that is not in frames yet.
+struct HTTP2Stream {
+    /// The bytes of the window that the client has used.
+    var usedWindow = 0
+    /// Whether the body counts as unsent.
+    var isCounted = true
+    /// Whether the reply ends after this body.
+    private(set) var isComplete = false
+    private var body: [ByteBuffer] = []
+    /// The bytes of the current piece that are in frames.
+    private var copiedBytes = 0
+
+    var isEmpty: Bool { body.isEmpty }
+    /// The bytes that count as unsent, and that ``copy(to:)`` has not returned as a piece.
+    var countedBytes: Int { isCounted ? body.reduce(copiedBytes) { $0 + $1.readableBytes } : 0 }
+
+    mutating func append(_ output: Call.Output) {
+        if body.isEmpty { body = output.body } else { body += output.body }
+        isComplete = output.isLast
+    }
+
+    /// Moves bytes into a frame. Returns their number, and the size of the counted piece that they complete, or 0.
+    mutating func copy(to frame: UnsafeMutableRawBufferPointer) -> (length: Int, piece: Int) {
+        guard !body.isEmpty else { return (0, 0) }
+        let length = body[0].readWithUnsafeReadableBytes { bytes in
+            frame.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes.prefix(frame.count)))
+            return min(bytes.count, frame.count)
+        }
+        if isCounted { copiedBytes += length }
+        if body[0].readableBytes == 0 {
+            body.removeFirst()
+        } else if copiedBytes < Connection.pieceBytes {
+            return (length, 0)
+        }
+        return (length, exchange(&copiedBytes, with: 0))
+    }
+}
+
+extension ByteBuffer {
+    /// Returns the readable bytes at an address without copying them; nil if they are not in this buffer.
+    fileprivate func slice(at part: UnsafeRawBufferPointer) -> ByteBuffer? {
+        let offset = withUnsafeReadableBytes { Int(bitPattern: part.baseAddress) - Int(bitPattern: $0.baseAddress) }
+        return getSlice(at: readerIndex + offset, length: part.count)
     }
 }
 #endif

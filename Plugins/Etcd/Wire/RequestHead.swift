@@ -4,32 +4,48 @@ import NIOCore
 /// The headers of a request that matter, in either version of HTTP.
 struct RequestHead {
     var verb = ""
+    /// The path, unless it is that of ``grpcMethod``.
     var path = ""
+    var grpcMethod: Method?
     var isGRPC = false
     var hasOrigin = false
     var requiresLeader = false
     var timeout: TimeAmount?
     var traceparent: String?
 
-    /// - Parameter name: The name of a header, in lower case.
     mutating func add(_ name: String, _ value: String) {
+        var name = name
+        var value = value
+        name.withUTF8 { name in value.withUTF8 { add(UnsafeRawBufferPointer(name), UnsafeRawBufferPointer($0)) } }
+    }
+
+    /// Reads a header, whose name is in lower case. The usual ones of gRPC allocate nothing.
+    mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+        var text: String { String(decoding: value, as: UTF8.self) }
         switch name {
-        case ":method": verb = value
-        case ":path": path = value
-        case "content-type": isGRPC = value.utf8.starts(with: "application/grpc".utf8)
+        case ":method": verb = "POST" ~= value ? "POST" : text
+        case ":path":
+            grpcMethod = Route.method(grpc: value)
+            path = grpcMethod == nil ? text : ""
+        case "content-type": isGRPC = "application/grpc" ~= UnsafeRawBufferPointer(rebasing: value.prefix(16))
         case "origin": hasOrigin = true
-        case "hasleader", "grpc-metadata-hasleader": requiresLeader = value == "true"
+        case "hasleader", "grpc-metadata-hasleader": requiresLeader = "true" ~= value
         case "grpc-timeout": timeout = Self.timeout(value)
-        // The length comes first, because a comparison of texts would slow down every other header.
-        case _ where name.utf8.count == 11 && name == "traceparent": traceparent = value
+        case "traceparent": traceparent = text
         default: break
         }
     }
 
     /// Reads up to eight digits and a unit.
-    private static func timeout(_ text: String) -> TimeAmount? {
-        guard text.utf8.count <= 9, let count = UInt32(text.dropLast()).map(Int64.init) else { return nil }
-        switch text.last {
+    private static func timeout(_ text: UnsafeRawBufferPointer) -> TimeAmount? {
+        guard (2...9).contains(text.count) else { return nil }
+        var count: Int64 = 0
+        for byte in text.dropLast() {
+            let digit = byte &- UInt8(ascii: "0")
+            guard digit <= 9 else { return nil }
+            count = 10 * count + Int64(digit)
+        }
+        switch UnicodeScalar(text[text.count - 1]) {
         case "n": return .nanoseconds(count)
         case "u": return .microseconds(count)
         case "m": return .milliseconds(count)
@@ -39,5 +55,11 @@ struct RequestHead {
         default: return nil
         }
     }
+}
+
+@inline(__always)
+private func ~= (text: StaticString, bytes: UnsafeRawBufferPointer) -> Bool {
+    bytes.count == text.utf8CodeUnitCount
+        && bytes.elementsEqual(UnsafeRawBufferPointer(start: text.utf8Start, count: bytes.count))
 }
 #endif

@@ -3,7 +3,7 @@ import NIOCore
 
 /// The handler below HTTP. It finds out the version from the first bytes, and joins small writes.
 ///
-/// HTTP/2 writes each frame in one or two buffers, three frames for a call. TLS would make a record of each.
+/// HTTP/1 writes a head in one buffer, and each chunk in three. TLS would make a record of each.
 final class SocketHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = IOData
