@@ -27,6 +27,7 @@ let etcdProtocols: [Target.Dependency] = [
     .product(name: "SwiftProtobuf", package: "swift-protobuf", condition: .when(traits: ["Etcd"])),
     .product(name: "Crypto", package: "swift-crypto", condition: .when(traits: ["Etcd"])),
 ]
+let bcrypt = Target.Dependency.target(name: "CBcrypt", condition: .when(traits: ["Etcd"]))
 let grdb = Target.Dependency.product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sqlite = Target.Dependency.product(name: "GRDBSQLite", package: "GRDB.swift", condition: .when(traits: ["SQLite"]))
 let sockets: [Target.Dependency] = ["RaftNetwork", nioCore, nioPosix]
@@ -88,7 +89,7 @@ let sources: [Target] = [
     program(
         "raftctl",
         core + [
-            "RaftClient", "RaftKeyValue", "RaftSQLite", "RaftFiles", "RaftPlatform", "CRaftProcess", arguments,
+            "RaftClient", "RaftKeyValue", "RaftSQLite", "RaftFiles", "RaftPlatform", "CRaftProcess", arguments, bcrypt,
         ],
         exclude: ["CRaftProcess"]),
     .target(name: "CRaftProcess", path: "Sources/raftctl/CRaftProcess"),
@@ -109,11 +110,12 @@ let sources: [Target] = [
     .systemLibrary(name: "CPrefetch", path: "Plugins/KeyValue/CPrefetch"),
     plugin(
         "RaftEtcd",
-        core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftFiles", "RaftKeyValue", nioCore, nioHTTP1],
-        in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto", "CNghttp2"]),
+        core + etcdProtocols + ["RaftDaemon", "RaftService", "RaftFiles", "RaftKeyValue", nioCore, nioHTTP1, bcrypt],
+        in: "Plugins/Etcd", exclude: ["Protocol/etcd.proto", "CNghttp2", "CBcrypt"]),
     .systemLibrary(
         name: "CNghttp2", path: "Plugins/Etcd/CNghttp2", pkgConfig: "libnghttp2",
         providers: [.apt(["libnghttp2-dev"]), .brew(["libnghttp2"])]),
+    .systemLibrary(name: "CBcrypt", path: "Plugins/Etcd/CBcrypt", providers: [.apt(["libcrypt-dev"])]),
     pluginPart("RaftSQLite", ["RaftCore", "RaftFiles", "RaftTracing", sqlite], in: "Plugins/SQLite/SQL"),
     pluginPart(
         "RaftGRDB", ["RaftCore", "RaftCoding", "RaftTracing", "RaftSQLite", grdb, sqlite], in: "Plugins/SQLite/GRDB"),

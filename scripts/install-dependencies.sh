@@ -5,6 +5,7 @@ missing=()
 command -v pkg-config >/dev/null || missing+=(pkg-config)
 pkg-config --exists libsystemd 2>/dev/null || missing+=(libsystemd-dev)
 pkg-config --exists libnghttp2 2>/dev/null || missing+=(libnghttp2-dev)
+pkg-config --exists libcrypt 2>/dev/null || missing+=(libcrypt-dev)
 pkg-config --exists lmdb 2>/dev/null || missing+=(liblmdb-dev)
 pkg-config --exists sqlite3 2>/dev/null || missing+=(libsqlite3-dev)
 [ ${#missing[@]} = 0 ] || "$(dirname "$0")/install-packages.sh" "${missing[@]}"

@@ -19,6 +19,8 @@ final class EtcdGateway: Gateway {
         /// Returns the highest index that another member has applied.
         var appliedIndexOfOthers: @Sendable () -> LogIndex = { .zero }
         var limits = Limits()
+        /// The hasher, which the servers of all event loops share.
+        var passwords = PasswordHasher()
         var tracer = RaftTracer.silent
     }
 
@@ -59,7 +61,9 @@ final class EtcdGateway: Gateway {
             servers.append(NIOLoopBound(EtcdServer(node, options, on: loop, meter: client.meter), eventLoop: loop))
             return servers[servers.count - 1]
         }
-        return try server.value.accept(channel, as: client.role, usesTLS: client.hasCertificate)
+        let connection = try server.value.accept(channel, as: client.role, usesTLS: client.hasCertificate)
+        connection.credentials = Credentials(commonName: client.commonName)
+        return connection
     }
 
     /// Keeps this node's addresses in the store, until the task is cancelled.

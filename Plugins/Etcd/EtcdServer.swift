@@ -6,7 +6,7 @@ import RaftKeyValue
 
 /// The state of the gateway on its event loop: the connections, and what they share.
 ///
-/// The files in `Services` extend it with the calls. They keep no state here.
+/// The files in `Services` and `Users` extend it with the calls. They keep no state here.
 final class EtcdServer {
     let options: EtcdGateway.Options
     let loop: any EventLoop
@@ -135,11 +135,27 @@ final class EtcdServer {
         case .memberList: listMembers(try call.decode(bytes), for: call)
         case .status: reportStatus(for: call)
         case .alarm: try listAlarms(try call.decode(bytes), for: call)
-        case .defragment, .authStatus: replyWithHeader(to: call)
+        case .defragment: replyWithHeader(to: call)
         case .hash: hash(try call.decode(bytes), for: call)
         case .snapshot: SnapshotStream(call, in: self).start()
         case .moveLeader: moveLeader(try call.decode(bytes), for: call)
-        case .authenticate: throw EtcdError.etcd(.failedPrecondition, "authentication is not enabled")
+        case .authStatus: reportAuthStatus(for: call)
+        case .authenticate: authenticate(try call.decode(bytes), for: call)
+        case .enableAuth: try changeAccess(.enable, for: call)
+        case .disableAuth: try changeAccess(.disable, for: call)
+        case .addUser: addUser(try call.decode(bytes), for: call)
+        case .user: describeUser(try call.decode(bytes), for: call)
+        case .users: listUsers(for: call)
+        case .deleteUser: try changeAccess(.deleteUser(try call.decode(bytes, as: PBName.self).name), for: call)
+        case .changePassword: changePassword(try call.decode(bytes), for: call)
+        case .grantRole: try grantRole(try call.decode(bytes), for: call)
+        case .revokeRole: try revokeRole(try call.decode(bytes), for: call)
+        case .addRole: try changeAccess(.addRole(try call.decode(bytes, as: PBName.self).name), for: call)
+        case .permissions: describeRole(try call.decode(bytes), for: call)
+        case .roles: listRoles(for: call)
+        case .deleteRole: try changeAccess(.deleteRole(try call.decode(bytes, as: PBRole.self).role), for: call)
+        case .grantPermission: try grantPermission(try call.decode(bytes), for: call)
+        case .revokePermission: try revokePermission(try call.decode(bytes), for: call)
         case .version, .health, .healthWithoutAlarm, .localHealth, .live, .ready: showPage(for: call)
         case .watch, .keepAlive: preconditionFailure("the handler of a stream takes its requests")
         }

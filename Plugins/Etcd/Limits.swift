@@ -29,6 +29,9 @@ struct Limits: Sendable {
     var snapshots = 4
     /// The number of frames of HTTP/2, other than data, that may wait for a client which reads nothing.
     var queuedFrames: Int { 3 * callsOfConnection + 1000 }
+    /// The number of passwords that wait for their hash, of one connection and of the whole gateway.
+    var passwordsOfConnection = 64
+    var passwords = 1024
 
     /// The time after which reads, replies and watches let other work of the event loop go first.
     var turn = TimeAmount.milliseconds(5)

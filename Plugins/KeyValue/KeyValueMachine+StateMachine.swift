@@ -26,7 +26,9 @@ extension KeyValueMachine: StateMachine {
         switch command {
         // Applications such as Kubernetes compact the history themselves.
         case .put, .delete, .transaction, .compact, .grant, .revoke, .keepAlive: .write
-        case .setLimits, .publish, .tick, .access, .checked: .operate
+        case .setLimits, .publish, .tick, .access: .operate
+        // A caller only narrows what a command may do.
+        case .checked(let command, _): role(of: command)
         }
     }
 
@@ -74,7 +76,7 @@ extension KeyValueMachine: StateMachine {
 
     /// Returns the version and the role that an encoded command needs. A plain put is checked without a copy.
     public static func _needs(ofEncoded command: UnsafeRawBufferPointer) throws -> (version: Int, role: ClientRole) {
-        if let put = PlainPut(command) { return (1, put.caller == nil ? .write : .operate) }
+        guard PlainPut(command) == nil else { return (1, .write) }
         let decoded = try decodeCommand(command)
         return (version(of: decoded), role(of: decoded))
     }

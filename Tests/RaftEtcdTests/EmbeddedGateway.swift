@@ -34,6 +34,7 @@ final class EmbeddedGateway {
         _ body: (EmbeddedGateway, Client) throws -> Void
     ) throws {
         var options = EtcdGateway.Options()
+        options.passwords = PasswordHasher { $0() }
         change(&options)
         let gateway = EmbeddedGateway(options)
         defer {

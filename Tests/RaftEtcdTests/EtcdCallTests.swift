@@ -65,7 +65,7 @@ struct EtcdCallTests {
                 try writer.open("Maintenance/Alarm", PBAlarm.with { $0.action = .deactivate }),
             ]
             #expect(refused.allSatisfy { $0.failure?.code == .permissionDenied })
-            #expect(try writer.open("Auth/UserAdd", PBEmpty()).failure?.message.contains("certificates") == true)
+            #expect(try writer.open("Cluster/MemberAdd", PBEmpty()).failure?.message.contains("raftctl") == true)
         }
     }
 

@@ -46,7 +46,9 @@ struct EtcdSocketTests {
     func conformance() async throws {
         var suite = GatewayConformance(
             KeyValueMachine(),
-            command: { random in .put(key: [UInt8.random(in: 1...99, using: &random)], value: [1]) },
+            command: { random in
+                .checked(.put(key: [UInt8.random(in: 1...99, using: &random)], value: [1]), caller: .anonymous)
+            },
             gateway: { endpoint, cluster, role in
                 var options = EtcdGateway.Options()
                 options.limits.timeout = .milliseconds(200)
@@ -54,7 +56,7 @@ struct EtcdSocketTests {
                     EtcdGateway(cluster, options), listeningOn: "tcp:127.0.0.1:\(endpoint.port)", role: role)
             },
             client: { endpoint, command in
-                guard case .put(let put) = command else { return .notDone }
+                guard case .checked(.put(let put), _) = command else { return .notDone }
                 let request = PBPut.with {
                     $0.key = Data(put.key)
                     $0.value = Data(put.value)

@@ -107,6 +107,16 @@ struct EtcdTLSTests {
         let hello = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\u{4}\0\0\0\0\0\0\0\u{8}\u{6}\0\0\0\0\0pingping"
         let reply = try await send(hello, as: "read", offering: ["http/1.1", "h2"], until: "pingping")
         #expect(reply.hasPrefix("h2 ") && reply.contains("pingping"))
+
+        // The common name is the user, unless the request has a token.
+        let users = ["root", "client-named"].flatMap { name -> [AccessChange] in
+            [.addUser(name, passwordHash: []), .grantRole("root", user: name)]
+        }
+        for change in users + [.enable] { _ = try await node.raft.propose(KeyValueCommand.access(change).encoded()) }
+        #expect(try await send(put, as: "named").hasPrefix("http/1.1 HTTP/1.1 200"))
+        #expect(try await send(put, as: "write").hasPrefix("http/1.1 HTTP/1.1 403"))
+        let withToken = put.replacing("Content-Length", with: "Authorization: forged\r\nContent-Length")
+        #expect(try await send(withToken, as: "named").hasPrefix("http/1.1 HTTP/1.1 401"))
         await group.triggerGracefulShutdown()
         try await running
     }

@@ -4,7 +4,7 @@
 # usage: scripts/etcd/check.sh [PART...]    by default all parts but `fuzz` and `bursts`, as for `make check-etcd`
 #
 #   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
-#   edges        locks, elections, large messages and other cases that they do not reach (`make test-plugins`)
+#   edges        locks, elections, large messages, users at a member that lags, and other rare cases (`make test-plugins`)
 #   etcd         many more random requests get the same answers as from real etcd
 #   etcdctl      etcdctl works, also with TLS and roles
 #   snapshots    raftd and real etcd start from each other's snapshot files
@@ -51,7 +51,10 @@ for part; do
     echo "== $part"
     case $part in
         model) with_model none cluster bash -c 'compare "$@"' - "${model[@]}" --seed 4 --runs 2 --steps 400 ;;
-        edges) $python "$here/edges.py" ;;
+        edges)
+            $python "$here/edges.py"
+            [ "${SYSTEM:-}" = etcd ] || $python "$here/users.py"
+            ;;
         etcd)
             get_etcd
             reference=http://127.0.0.1:$((PORT + 2)) peer=http://127.0.0.1:$((PORT + 3))

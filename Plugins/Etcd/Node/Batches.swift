@@ -6,9 +6,11 @@ import RaftKeyValue
 
 /// Gathers the requests of all connections in one turn of the event loop, and passes them to the node together.
 ///
-/// The commands become one batch, the keep-alives one command in it, and the reads share one copy of the state
-/// machine. A request that is rejected for lack of a leader is repeated, because etcd's clients do not repeat
+/// The commands become one batch, the keep-alives of each caller one command in it, and the reads share one copy of
+/// the state machine. A request that is rejected for lack of a leader is repeated, because etcd's clients do not repeat
 /// writes.
+///
+/// Rights are enforced here: each command of a call gets its caller, and each state is checked before a call sees it.
 final class Batches {
     /// A request that waits for the node. Its `done` is called exactly once.
     private struct Request<Value> {
@@ -28,6 +30,7 @@ final class Batches {
     private static var pause: TimeAmount { .milliseconds(20) }
 
     let window: CommandWindow
+    let callers: Callers
     private let node: LoopNode
     private let limits: Limits
     private var commands: [KeyValueCommand] = []
@@ -47,11 +50,26 @@ final class Batches {
         self.node = node
         self.limits = limits
         window = CommandWindow(on: node.loop, limits)
+        callers = Callers(node)
     }
 
     // MARK: Requests
 
+    /// - Parameter call: Nil for a command that outlives its call. That must have its caller already.
     func propose(
+        _ command: KeyValueCommand, for call: Call?, done: @escaping (Result<KeyValueOutput, EtcdError>) -> Void
+    ) {
+        guard let call else { return enter(command, for: nil, done: done) }
+        guard let right = callers.rightToCheckFirst(for: call) else {
+            return enter(.checked(command, caller: call.caller), for: call, done: done)
+        }
+        copyState(linearizable: true, needing: right, for: call) { [self] result in
+            if case .failure(let error) = result { return done(.failure(error)) }
+            enter(.checked(command, caller: call.caller), for: call, done: done)
+        }
+    }
+
+    private func enter(
         _ command: KeyValueCommand, for call: Call?, done: @escaping (Result<KeyValueOutput, EtcdError>) -> Void
     ) {
         guard let request = admit(call, as: .commands, done) else { return }
@@ -60,6 +78,13 @@ final class Batches {
 
     /// - Parameter leases: At most `KeyValueLimits.batchCount`.
     func renew(_ leases: [LeaseID], for call: Call, done: @escaping (Result<Renewal, EtcdError>) -> Void) {
+        guard let right = callers.rightToCheckFirst(for: call) else { return enter(leases, for: call, done: done) }
+        copyState(linearizable: true, needing: right, for: call) { [self] result in
+            if case .failure(let error) = result { done(.failure(error)) } else { enter(leases, for: call, done: done) }
+        }
+    }
+
+    private func enter(_ leases: [LeaseID], for call: Call, done: @escaping (Result<Renewal, EtcdError>) -> Void) {
         guard let request = admit(call, as: .commands, done) else { return }
         waitForWindow(request, .keepAlive(leases)) { [self] in add(leases, $0) }
     }
@@ -74,7 +99,23 @@ final class Batches {
 
     /// Reads for a caller that handles errors itself.
     func copyState(linearizable: Bool, for call: Call, done: @escaping (Result<KeyValueMachine, EtcdError>) -> Void) {
-        if let request = admit(call, as: .reads, done) { add(read: request, linearizable: linearizable) }
+        copyState(linearizable: linearizable, needing: call.right, for: call, done: done)
+    }
+
+    /// Reads with another right than that of the call.
+    func copyState(
+        linearizable: Bool, needing right: KeyValueRight?, for call: Call,
+        done: @escaping (Result<KeyValueMachine, EtcdError>) -> Void
+    ) {
+        let request = admit(call, as: .reads) { [self] (result: Result<KeyValueMachine, EtcdError>) in
+            guard case .success(let machine) = result,
+                let refusal = callers.refusal(of: call, needing: right, in: machine)
+            else { return done(result) }
+            // Another member may have made the token a moment ago.
+            guard refusal == .invalidToken, !linearizable else { return done(.failure(refusal)) }
+            copyState(linearizable: true, needing: right, for: call, done: done)
+        }
+        if let request { add(read: request, linearizable: linearizable) }
     }
 
     private func admit<Value>(
@@ -253,7 +294,13 @@ final class Batches {
     // MARK: Renewals
 
     private func joinRenewals() {
-        var rest = exchange(&renewals, with: [])[...]
+        guard !renewals.isEmpty else { return }
+        let byCaller = Dictionary(grouping: exchange(&renewals, with: [])) { $0.request.call?.caller ?? .anonymous }
+        for (caller, renewals) in byCaller { join(renewals, of: caller) }
+    }
+
+    private func join(_ renewals: [(leases: [LeaseID], request: Request<Renewal>)], of caller: KeyValueCaller) {
+        var rest = renewals[...]
         while !rest.isEmpty {
             var count = 0
             let group = rest.prefix {
@@ -263,9 +310,14 @@ final class Batches {
             rest = rest.dropFirst(group.count)
             // Each part decides for itself whether it is repeated.
             let request = Request<KeyValueOutput>(call: nil, deadline: .distantPast, bytes: 0, kind: .commands) {
-                [self] in distribute($0, to: group)
+                [self] result in
+                guard result == .failure(.permissionDenied), group.count > 1 else {
+                    return distribute(result, to: group)
+                }
+                // One forbidden lease must not end the other streams of its caller.
+                for renewal in group { join([renewal], of: caller) }
             }
-            add(.keepAlive(group.flatMap(\.leases)), request)
+            add(.checked(.keepAlive(group.flatMap(\.leases)), caller: caller), request)
         }
     }
 
@@ -293,6 +345,7 @@ final class Batches {
     private func fail<Value>(
         _ request: Request<Value>, with error: EtcdError, isIdempotent: Bool = false, _ again: @escaping () -> Void
     ) {
+        if error.concernsCaller { callers.refresh() }
         let givesUp = node.isWitness || request.call?.lacksLeader == true
         guard error == .noLeader || isIdempotent && error == .timedOut, !givesUp else {
             return complete(request, .failure(error))

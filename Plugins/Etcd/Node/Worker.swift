@@ -94,7 +94,9 @@ final class Worker {
         let room = server.hasRoom ? ReplyRoom(bytes: bytes) : ReplyRoom(bytes: bytes / 16, isReduced: true)
         node.copyState(linearizable: false) { [self] result in
             do {
-                job.start(try result.get(), room)
+                let machine = try result.get()
+                if let right = job.call.right { try machine.require(right, of: job.call.caller) }
+                job.start(machine, room)
             } catch {
                 job.call.fail(error)
                 becomeIdle()

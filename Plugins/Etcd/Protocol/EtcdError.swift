@@ -9,6 +9,7 @@ struct EtcdError: Error, Equatable {
         case unknown = 2, invalidArgument, deadlineExceeded, notFound
         case permissionDenied = 7, resourceExhausted, failedPrecondition
         case outOfRange = 11, unimplemented, internalError, unavailable
+        case unauthenticated = 16
 
         /// The name in metrics and spans.
         var name: String {
@@ -24,12 +25,14 @@ struct EtcdError: Error, Equatable {
             case .unimplemented: "UNIMPLEMENTED"
             case .internalError: "INTERNAL"
             case .unavailable: "UNAVAILABLE"
+            case .unauthenticated: "UNAUTHENTICATED"
             }
         }
 
         var httpStatus: Int {
             switch self {
             case .invalidArgument, .failedPrecondition, .outOfRange: 400
+            case .unauthenticated: 401
             case .permissionDenied: 403
             case .notFound: 404
             case .resourceExhausted: 429
@@ -74,6 +77,22 @@ struct EtcdError: Error, Equatable {
     static let cannotServe = Self(.unavailable, "this member cannot serve now: ask another member")
     static let replyTooLarge = Self(.resourceExhausted, "the reply would be too large: read the keys with a limit")
 
+    // Clients log in again after these two.
+    static let noUser = etcd(.invalidArgument, "user name is empty")
+    static let invalidToken = etcd(.unauthenticated, "invalid auth token")
+    static let permissionDenied = etcd(.permissionDenied, "permission denied")
+    static let wrongPassword = etcd(.invalidArgument, "authentication failed, invalid user ID or password")
+    static let authenticationOff = etcd(.failedPrecondition, "authentication is not enabled")
+
+    /// Whether the caller is unknown or lacks a right.
+    var concernsCaller: Bool { self == .noUser || self == .invalidToken || self == .permissionDenied }
+
+    /// The error as gRPC for Go prints it. Clients compare the reason for the end of a watch with this.
+    var cancelReason: String {
+        let name = code.name.split(separator: "_").map { "\($0.prefix(1))\($0.dropFirst().lowercased())" }.joined()
+        return "rpc error: code = \(name) desc = \(message)"
+    }
+
     /// Translates an error of the node or the state machine.
     init(_ error: any Error) {
         switch error {
@@ -116,6 +135,21 @@ struct EtcdError: Error, Equatable {
         case .storeFull: .noSpace
         case .compacted: .compacted
         case .futureRevision: etcd(.outOfRange, "mvcc: required revision is a future revision")
+        case .emptyUserName: .noUser
+        case .invalidToken: .invalidToken
+        case .permissionDenied: .permissionDenied
+        case .wrongPassword: .wrongPassword
+        case .authenticationOff: .authenticationOff
+        case .emptyRoleName: etcd(.invalidArgument, "role name is empty")
+        case .invalidAccessChange: etcd(.invalidArgument, "invalid auth management")
+        case .rootUserMissing: etcd(.failedPrecondition, "root user does not exist")
+        case .rootRoleMissing: etcd(.failedPrecondition, "root user does not have root role")
+        case .userExists: etcd(.failedPrecondition, "user name already exists")
+        case .userNotFound: etcd(.failedPrecondition, "user name not found")
+        case .roleExists: etcd(.failedPrecondition, "role name already exists")
+        case .roleNotFound: etcd(.failedPrecondition, "role name not found")
+        case .roleNotGranted: etcd(.failedPrecondition, "role is not granted to the user")
+        case .permissionNotGranted: etcd(.failedPrecondition, "permission is not granted to the role")
         default: Self(.unknown, error.description)
         }
     }

@@ -1,12 +1,16 @@
 #if Etcd
 import RaftCore
+import RaftKeyValue
 
 /// A call of etcd's API, or one of its pages.
 enum Method: Int, CaseIterable {
     case range, put, delete, txn, compact, watch
     case grant, revoke, keepAlive, timeToLive, leases
     case lock, unlock, campaign, proclaim, resign, leader, observe
-    case memberList, status, alarm, defragment, hash, snapshot, moveLeader, authStatus, authenticate
+    case memberList, status, alarm, defragment, hash, snapshot, moveLeader
+    case authStatus, authenticate, enableAuth, disableAuth
+    case addUser, user, users, deleteUser, changePassword, grantRole, revokeRole
+    case addRole, permissions, roles, deleteRole, grantPermission, revokePermission
     case version, health, healthWithoutAlarm, localHealth, live, ready
 
     /// The lowest role that may make the call. Txn and Alarm need more for some requests.
@@ -15,7 +19,20 @@ enum Method: Int, CaseIterable {
         case .put, .delete, .compact, .grant, .revoke, .keepAlive, .lock, .unlock, .campaign, .proclaim, .resign:
             .write
         case .defragment, .hash, .snapshot, .moveLeader: .operate
+        case .enableAuth, .disableAuth, .addUser, .deleteUser, .changePassword, .grantRole, .revokeRole: .operate
+        case .addRole, .deleteRole, .grantPermission, .revokePermission: .operate
         default: .read
+        }
+    }
+
+    /// The first ``Call/right`` of the call. It is `root` for most, so that a service which sets none shows nothing.
+    var right: KeyValueRight? {
+        switch self {
+        // These are frequent, and need not ask whether they are pages.
+        case .range, .put, .delete, .txn: .root
+        case .authenticate: nil
+        case .keepAlive, .memberList: .anyUser
+        default: isPage ? nil : .root
         }
     }
 
@@ -29,7 +46,7 @@ enum Method: Int, CaseIterable {
 /// The paths of the calls.
 enum Route {
     /// Each call with its path in gRPC, and in JSON below `/v3/`.
-    private static let calls: [(method: Method, grpc: String, json: String)] = [
+    static let calls: [(method: Method, grpc: String, json: String)] = [
         (.range, "etcdserverpb.KV/Range", "kv/range"),
         (.put, "etcdserverpb.KV/Put", "kv/put"),
         (.delete, "etcdserverpb.KV/DeleteRange", "kv/deleterange"),
@@ -57,14 +74,25 @@ enum Route {
         (.moveLeader, "etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership"),
         (.authStatus, "etcdserverpb.Auth/AuthStatus", "auth/status"),
         (.authenticate, "etcdserverpb.Auth/Authenticate", "auth/authenticate"),
+        (.enableAuth, "etcdserverpb.Auth/AuthEnable", "auth/enable"),
+        (.disableAuth, "etcdserverpb.Auth/AuthDisable", "auth/disable"),
+        (.addUser, "etcdserverpb.Auth/UserAdd", "auth/user/add"),
+        (.user, "etcdserverpb.Auth/UserGet", "auth/user/get"),
+        (.users, "etcdserverpb.Auth/UserList", "auth/user/list"),
+        (.deleteUser, "etcdserverpb.Auth/UserDelete", "auth/user/delete"),
+        (.changePassword, "etcdserverpb.Auth/UserChangePassword", "auth/user/changepw"),
+        (.grantRole, "etcdserverpb.Auth/UserGrantRole", "auth/user/grant"),
+        (.revokeRole, "etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke"),
+        (.addRole, "etcdserverpb.Auth/RoleAdd", "auth/role/add"),
+        (.permissions, "etcdserverpb.Auth/RoleGet", "auth/role/get"),
+        (.roles, "etcdserverpb.Auth/RoleList", "auth/role/list"),
+        (.deleteRole, "etcdserverpb.Auth/RoleDelete", "auth/role/delete"),
+        (.grantPermission, "etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant"),
+        (.revokePermission, "etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke"),
     ]
 
     /// The beginnings of the paths of calls that are left out, and what to use instead.
     private static let advice: [(grpc: String, json: String, text: String)] = [
-        (
-            "etcdserverpb.Auth/", "auth/",
-            "this server has no users or passwords: use TLS, and certificates with roles"
-        ),
         (
             "etcdserverpb.Cluster/", "cluster/member/",
             "etcd's API cannot change the members here: use raftctl member"

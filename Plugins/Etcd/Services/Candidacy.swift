@@ -29,6 +29,7 @@ final class Candidacy: CallHandler, WatchReceiver {
 
     func start() throws {
         call.handler = self
+        call.right = .read(request.queue)
         guard request.lease == 0 else { return try enter(with: LeaseID(rawValue: request.lease)) }
         propose(.grant(.random(), timeToLive: .seconds(60))) { [self] output in
             if case .granted(let lease, _) = output, !call.hasEnded { try enter(with: lease.id) }
@@ -113,7 +114,7 @@ final class Candidacy: CallHandler, WatchReceiver {
         guard let own = own.take(), hasCreatedKey else { return }
         let isUnused = KeyValueComparison(.key(own.key), .equal, to: .modRevision(own.createRevision))
         let delete = KeyValueTransaction(if: [isUnused], then: [.delete(key: own.key)])
-        server.batches.propose(.transaction(delete), for: nil) { _ in }
+        server.batches.propose(.checked(.transaction(delete), caller: call.caller), for: nil) { _ in }
     }
 
     /// Proposes a command that may be applied twice, and repeats it once if its outcome is unknown.

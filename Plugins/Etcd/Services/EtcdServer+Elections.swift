@@ -27,6 +27,7 @@ extension EtcdServer {
     }
 
     func findLeader(_ request: PBCandidate, for call: Call) {
+        call.right = .read(request.queue)
         batches.read(linearizable: true, for: call) { [self] machine in
             let header = node.header.at(machine.revision)
             try findFirst(.oldest(in: request.queue), in: machine, for: call) { item in
@@ -84,6 +85,7 @@ final class ElectionObserver: CallHandler, WatchReceiver {
     func start() {
         guard queue.key.count <= KeyValueLimits.keyBytes else { return call.fail(EtcdError.tooLarge) }
         call.handler = self
+        call.right = .read(queue)
         server.batches.read(linearizable: true, for: call) { [self] machine in
             group.open(for: self)
             report(at: machine.revision, of: machine)

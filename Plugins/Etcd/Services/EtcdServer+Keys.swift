@@ -11,6 +11,7 @@ extension EtcdServer {
 
     func range(_ range: PBRange, for call: Call) throws {
         let request = try RangeRequest(range)
+        call.right = .read(request.span)
         batches.read(linearizable: !range.serializable, for: call) { [self] machine in
             let header = node.header
             if try request.visitsFewKeys(of: machine) {
@@ -40,8 +41,15 @@ extension EtcdServer {
         call.requestBytes += 256 * checked.total
         guard transaction.isReadOnly else {
             try call.require(.write)
-            return change(.transaction(transaction), for: call)
+            return batches.propose(.transaction(transaction), for: call) { [self] result in
+                // etcd tells a duplicate key before a lack of rights.
+                if case .failure(let error) = result, error.concernsCaller {
+                    do { try transaction.checkForm() } catch { call.fail(error) }
+                }
+                reply(result, to: call)
+            }
         }
+        call.right = .transaction(transaction)
         // A transaction that only compares has no range that could allow an old state.
         let isLocal = checked.isSerializable && !(txn.success.isEmpty && txn.failure.isEmpty)
         batches.read(linearizable: !isLocal, for: call) { [self] machine in
@@ -76,6 +84,7 @@ extension EtcdServer {
 
     /// Deletes more items than the output of a command can hold, and reads them from the history.
     private func deleteMany(_ span: KeySpan, for call: Call) {
+        call.right = .read(span)
         batches.propose(.delete(DeleteRequest(span)), for: call) { [self] result in
             guard case .success(.delete(let deleted)) = result, deleted.deleted > 0 else {
                 return reply(result, to: call)

@@ -12,6 +12,7 @@ extension EtcdServer {
     }
 
     func describeLease(_ request: PBLease, for call: Call) {
+        call.right = request.keys ? .keysOfLease(LeaseID(rawValue: request.id)) : .anyUser
         batches.read(linearizable: true, for: call) { [self] machine in
             var reply = PBTimeToLiveReply()
             reply.header = node.header.at(machine.revision)
@@ -36,10 +37,13 @@ extension EtcdServer {
     }
 
     func listLeases(for call: Call) {
+        // The worker checks the rest, because that visits each lease.
+        call.right = .anyUser
         batches.read(linearizable: true, for: call) { [self] _ in
             worker.finish(
                 call,
-                withPieces: { [header = node.header, format = call.format] machine, room in
+                withPieces: { [header = node.header, format = call.format, caller = call.caller] machine, room in
+                    try machine.require(.keysOfAllLeases, of: caller)
                     var list = ListReply(format, in: room)
                     var last: LeaseID?
                     while case .leases(let ids, let more, _) = try machine.answer(.leases(after: last)) {

@@ -7,16 +7,9 @@ import RaftMembership
 import SwiftProtobuf
 
 extension EtcdServer {
-    /// Passes the node's status to `body`, with its own state. That is nil for a witness, and for a node that has
-    /// halted. A node that has not caught up knows neither members nor alarms, and tells only its status.
-    private func inspect(for call: Call, _ body: @escaping (RaftStatus, KeyValueMachine?) -> Void) {
-        batches.copyState(linearizable: false, for: call) { [self] machine in
-            if case .failure(.tooManyRequests) = machine { return call.fail(EtcdError.tooManyRequests) }
-            if case .failure(.notCaughtUp) = machine, call.method != .status {
-                return call.fail(EtcdError.notCaughtUp)
-            }
-            node.status { body($0, try? machine.get()) }
-        }
+    /// Passes the node's status to `body`, with its own state.
+    private func inspect(for call: Call, _ body: @escaping (RaftStatus, KeyValueMachine) -> Void) {
+        batches.read(linearizable: false, for: call) { [self] machine in node.status { body($0, machine) } }
     }
 
     func listMembers(_ request: PBMemberList, for call: Call) {
@@ -27,7 +20,7 @@ extension EtcdServer {
         }
         inspect(for: call) { [self] status, machine in
             var reply = PBMemberListReply()
-            reply.header = node.header.at(machine?.revision ?? 0)
+            reply.header = node.header.at(machine.revision)
             reply.members = status.membership.members.map { record in
                 let id = record.member.id
                 var member = PBMember()
@@ -35,7 +28,7 @@ extension EtcdServer {
                 member.name = "\(id)"
                 member.isLearner = !status.membership.isVoter(id)
                 member.peerUrls = record.addresses
-                let published = machine?.gateways.first { $0.node == id }?.addresses ?? []
+                let published = machine.gateways.first { $0.node == id }?.addresses ?? []
                 member.clientUrls = record.isWitness ? [] : id == status.node ? options.clientURLs : published
                 return member
             }
@@ -44,41 +37,52 @@ extension EtcdServer {
     }
 
     func reportStatus(for call: Call) {
-        inspect(for: call) { [self] status, machine in
-            var reply = PBStatusReply()
-            reply.header = node.header.at(machine?.revision ?? 0)
-            reply.version = EtcdGateway.version
-            reply.storageVersion = EtcdGateway.version
-            // Clients divide by the size.
-            reply.dbSize = Int64(max(1, machine?.status.bytes ?? 0))
-            reply.dbSizeInUse = reply.dbSize
-            reply.dbSizeQuota = Int64(machine?.status.limits.sizeBytes ?? 0)
+        batches.copyState(linearizable: false, for: call) { [self] result in
+            if case .failure(let error) = result, error == .tooManyRequests || error.concernsCaller {
+                return call.fail(error)
+            }
+            node.status { [self] status in call.finish(with: describe(status, result)) }
+        }
+    }
+
+    private func describe(_ status: RaftStatus, _ state: Result<KeyValueMachine, EtcdError>) -> PBStatusReply {
+        var reply = PBStatusReply()
+        reply.header = node.header
+        reply.version = EtcdGateway.version
+        reply.storageVersion = EtcdGateway.version
+        // Clients divide by the size.
+        reply.dbSize = 1
+        reply.downgradeInfo = PBEmpty()
+        if status.leader == nil { reply.errors.append(EtcdError.noLeader.message) }
+        switch state {
+        case .failure(let error):
+            // A node without a state cannot check the caller, so it tells only that it is sick, as the probes do.
+            reply.errors.append((error == .notCaughtUp ? error : .cannotServe).message)
+        case .success(let machine):
+            reply.header.revision = machine.revision
+            reply.dbSize = Int64(max(1, machine.status.bytes))
+            reply.dbSizeQuota = Int64(machine.status.limits.sizeBytes)
             reply.leader = status.leader?.id.rawValue ?? 0
             reply.raftTerm = status.term.rawValue
             reply.raftIndex = status.commitIndex.rawValue
             reply.raftAppliedIndex = status.appliedIndex.rawValue
             reply.isLearner = !status.membership.isVoter(status.node)
-            reply.downgradeInfo = PBEmpty()
-            if status.leader == nil { reply.errors.append(EtcdError.noLeader.message) }
             if status.lacksSpace(machine) { reply.errors.append("memberID:\(status.node) alarm:NOSPACE") }
-            if let reason = status.halt?.reason ?? status.failure {
-                reply.errors.append(reason)
-            } else if machine == nil, !status.isWitness {
-                reply.errors.append(EtcdError.notCaughtUp.message)
-            }
-            call.finish(with: reply)
+            if let reason = status.halt?.reason ?? status.failure { reply.errors.append(reason) }
         }
+        reply.dbSizeInUse = reply.dbSize
+        return reply
     }
 
     func listAlarms(_ request: PBAlarm, for call: Call) throws {
-        if request.action != .get { try call.require(.operate) }
+        if request.action == .get { call.right = .anyUser } else { try call.require(.operate) }
         guard request.action == .get || request.action == .deactivate else {
             throw EtcdError(
                 .unimplemented, "alarms begin and end by themselves here: set the store's limit with raftctl")
         }
         inspect(for: call) { [self] status, machine in
             var reply = PBAlarmReply()
-            reply.header = node.header.at(machine?.revision ?? 0)
+            reply.header = node.header.at(machine.revision)
             if request.action == .get, status.lacksSpace(machine) {
                 reply.alarms = [
                     PBRaisedAlarm.with {
@@ -92,8 +96,13 @@ extension EtcdServer {
     }
 
     func moveLeader(_ request: PBMoveLeader, for call: Call) {
+        // The read checks the caller.
+        batches.read(linearizable: true, for: call) { [self] _ in handOver(to: NodeID(request.targetID), for: call) }
+    }
+
+    private func handOver(to target: NodeID, for call: Call) {
         node.run {
-            try await $0.transferLeadership(to: NodeID(request.targetID))
+            try await $0.transferLeadership(to: target)
         } then: { [self] result in
             guard case .failure(let error) = result else { return replyWithHeader(to: call) }
             switch error as? RaftError {
@@ -171,8 +180,8 @@ extension EtcdServer {
 }
 
 extension RaftStatus {
-    fileprivate func lacksSpace(_ machine: KeyValueMachine?) -> Bool {
-        isDiskFull || machine?.status.isOverLimit == true
+    fileprivate func lacksSpace(_ machine: KeyValueMachine) -> Bool {
+        isDiskFull || machine.status.isOverLimit
     }
 }
 #endif

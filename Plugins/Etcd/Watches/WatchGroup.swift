@@ -9,6 +9,8 @@ final class Watcher {
     var key: Watchers.ID = 0
     /// Whether it is behind, and waits for its turn in its group.
     var isQueued = false
+    /// The version of the users and roles in which its caller was last found to have the right for it.
+    var accessVersion: UInt64
 
     /// Its number in its call.
     var id: Int64 = 0
@@ -22,6 +24,7 @@ final class Watcher {
     init(_ request: WatchRequest, in owner: WatchGroup) {
         self.request = request
         self.owner = owner
+        accessVersion = owner.call.accessVersion ?? 0
     }
 
     /// The first revision that the client has asked for.
@@ -41,10 +44,15 @@ protocol WatchReceiver: AnyObject {
     func handleLoss(of watcher: Watcher, before revision: Revision, in machine: KeyValueMachine)
     /// Handles the state that ``WatchGroup/askForState()`` has asked for. All watchers that are not behind are at it.
     func handleState(_ machine: KeyValueMachine)
+    /// Handles a watcher whose caller has lost the right to read its keys. It must end the watcher.
+    func handleRefusal(_ error: EtcdError, of watcher: Watcher, at revision: Revision)
 }
 
 extension WatchReceiver {
     func handleState(_ machine: KeyValueMachine) {}
+    func handleRefusal(_ error: EtcdError, of watcher: Watcher, at revision: Revision) {
+        watcher.owner.call.fail(error)
+    }
 }
 
 /// The watchers of one call. They advance only while the call has room for replies.
@@ -127,8 +135,27 @@ final class WatchGroup {
         if call.hasRoom { resume() }
     }
 
+    /// Ends the watchers for which the caller has lost the right.
+    func checkRights(in machine: KeyValueMachine) {
+        for watcher in watchers.values { checkRight(of: watcher, in: machine) }
+    }
+
+    /// - Returns: Whether the watcher goes on.
+    @discardableResult
+    private func checkRight(of watcher: Watcher, in machine: KeyValueMachine) -> Bool {
+        // The hub's copy can be older than the one that has admitted the watcher.
+        guard machine.access.version > watcher.accessVersion else { return true }
+        do { try machine.require(.read(watcher.request.span), of: call.caller) } catch {
+            receiver?.handleRefusal(EtcdError(error), of: watcher, at: machine.revision)
+            return false
+        }
+        watcher.accessVersion = machine.access.version
+        return true
+    }
+
     /// Passes the next events of a watcher that is behind to the receiver.
     func sendPage(to watcher: Watcher, from machine: KeyValueMachine) {
+        guard checkRight(of: watcher, in: machine) else { return }
         let page = hub.nextPage(of: watcher, in: machine)
         // Only the events of a single revision can be too large for a reply.
         guard let page, page.events.reduce(0, { $0 + $1.size }) <= limits.revisionBytes else {

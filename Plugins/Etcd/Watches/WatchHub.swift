@@ -22,6 +22,7 @@ final class WatchHub {
             var woken: [Watchers.ID] = []
             var isCopyWanted = false
             var copies = 0
+            var accessVersion: UInt64 = 0
         }
 
         let state = Mutex(State())
@@ -30,6 +31,10 @@ final class WatchHub {
         func advance(to machine: KeyValueMachine) -> KeyValueMachine? {
             state.withLock { state in
                 state.woken += state.watchers.advance(to: machine)
+                let version = machine.access.version
+                if exchange(&state.accessVersion, with: version) != version, machine.access.isEnabled {
+                    state.isCopyWanted = true
+                }
                 guard exchange(&state.isCopyWanted, with: false) || !state.woken.isEmpty else { return nil }
                 state.copies += 1
                 return machine
@@ -54,6 +59,8 @@ final class WatchHub {
     private var due = CircularBuffer<WatchGroup>()
     private var following: (copies: RaftStream<KeyValueMachine>, task: Task<Void, Never>)?
     private var lastEvents: EventList?
+    /// The version of the users and roles against which all groups were checked.
+    private var accessVersion: UInt64 = 0
 
     init(_ node: LoopNode, _ limits: Limits) {
         self.node = node
@@ -161,6 +168,9 @@ final class WatchHub {
     private func serve(_ machine: KeyValueMachine) {
         defer { lastEvents = nil }
         let served = shared
+        if exchange(&accessVersion, with: machine.access.version) != machine.access.version {
+            for group in groups.values { group.checkRights(in: machine) }
+        }
         let stepEnd = node.loop.now + Self.longestStep
         for key in served.state.withLock({ exchange(&$0.woken, with: []) }) {
             guard let watcher = watchers[key] else { continue }

@@ -15,6 +15,9 @@ final class WatchStream: CallHandler, WatchReceiver {
     /// seen.
     private var requests: [(request: PBWatch, copyNumber: Int, bytes: Int)] = []
     private var requestBytes = 0
+    /// The number of the first requests that have waited for a linearizable read.
+    private var confirmedCount = 0
+    private var isConfirming = false
     private var progressRequests = 0
     private var lastProgress: NIODeadline
 
@@ -54,28 +57,50 @@ final class WatchStream: CallHandler, WatchReceiver {
 
     func handleState(_ machine: KeyValueMachine) {
         let number = server.watches.copyNumber
+        let wasConfirming = isConfirming
         var count = 0
         for (request, copyNumber, bytes) in requests {
-            guard copyNumber < number, call.hasRoom else { break }
+            guard copyNumber < number, call.hasRoom, !isConfirming else { break }
+            var refusal: EtcdError?
+            if case .createRequest(let create)? = request.request {
+                refusal = server.batches.callers.refusal(of: call, needing: .read(create.span), in: machine)
+                // This member may not know the token or the right yet. A token that it knows was replaced by now.
+                isConfirming = count >= confirmedCount && (refusal != nil || call.caller.hasToken)
+                if isConfirming { break }
+            }
             count += 1
             requestBytes -= bytes
             switch request.request {
-            case .createRequest(let request)?: create(request, at: machine.revision)
+            case .createRequest(let request)?: create(request, unless: refusal, at: machine.revision)
             case .cancelRequest(let request)?: cancel(request.watchID, at: machine.revision)
             case .progressRequest?: if !watchers.isEmpty { progressRequests = min(progressRequests + 1, 1000) }
             case nil: break
             }
         }
         requests.removeFirst(count)
+        confirmedCount = max(0, confirmedCount - count)
+        if isConfirming, !wasConfirming { confirmRequests() }
         if count > 0 { call.resume() }
-        if !requests.isEmpty, call.hasRoom { group.askForState() }
+        if !requests.isEmpty, call.hasRoom, !isConfirming { group.askForState() }
         answerProgressRequests(at: machine.revision)
     }
 
-    private func create(_ request: PBWatchCreate, at revision: Revision) {
-        let span = KeySpan(key: request.key.isEmpty ? [0] : request.key.array, rangeEnd: request.rangeEnd.array)
+    /// Lets the waiting requests go on with a state that has all that was committed before they came.
+    private func confirmRequests() {
+        let count = requests.count
+        server.batches.copyState(linearizable: true, needing: nil, for: call) { [self] result in
+            if case .failure(let error) = result { call.fail(error) }
+            guard !call.hasEnded else { return }
+            requests[0].copyNumber = server.watches.copyNumber
+            confirmedCount = count
+            isConfirming = false
+            group.askForState()
+        }
+    }
+
+    private func create(_ request: PBWatchCreate, unless refusal: EtcdError?, at revision: Revision) {
         var watch = WatchRequest(
-            span, from: request.startRevision == 0 ? revision + 1 : request.startRevision,
+            request.span, from: request.startRevision == 0 ? revision + 1 : request.startRevision,
             withPrevious: request.prevKv, reportsProgress: request.progressNotify)
         if request.filters.contains(.noput) { watch.omitting.insert(.put) }
         if request.filters.contains(.nodelete) { watch.omitting.insert(.delete) }
@@ -83,7 +108,7 @@ final class WatchStream: CallHandler, WatchReceiver {
         watcher.allowsFragments = request.fragment
         var reply = reply(to: -1, at: revision)
         reply.created = true
-        if let reason = admit(watcher, id: request.watchID) {
+        if let reason = refusal?.cancelReason ?? admit(watcher, id: request.watchID) {
             reply.canceled = true
             reply.cancelReason = reason
             return call.send(reply)
@@ -108,12 +133,13 @@ final class WatchStream: CallHandler, WatchReceiver {
         return nil
     }
 
-    private func cancel(_ id: Int64, at revision: Revision, compacted: Revision = 0) {
+    private func cancel(_ id: Int64, at revision: Revision, compacted: Revision = 0, reason: String = "") {
         guard let watcher = watchers.removeValue(forKey: id) else { return }
         group.remove(watcher)
         var reply = reply(to: id, at: revision)
         reply.canceled = true
         reply.compactRevision = compacted
+        reply.cancelReason = reason
         call.send(reply)
     }
 
@@ -149,6 +175,10 @@ final class WatchStream: CallHandler, WatchReceiver {
 
     func handleLoss(of watcher: Watcher, before revision: Revision, in machine: KeyValueMachine) {
         cancel(watcher.id, at: machine.revision, compacted: revision)
+    }
+
+    func handleRefusal(_ error: EtcdError, of watcher: Watcher, at revision: Revision) {
+        cancel(watcher.id, at: revision, reason: error.cancelReason)
     }
 
     // MARK: Progress
@@ -189,6 +219,10 @@ final class WatchStream: CallHandler, WatchReceiver {
         reply.watchID = id
         return reply
     }
+}
+
+extension PBWatchCreate {
+    fileprivate var span: KeySpan { KeySpan(key: key.isEmpty ? [0] : key.array, rangeEnd: rangeEnd.array) }
 }
 
 /// The events of a reply. They are translated and encoded once, however many watchers get them.

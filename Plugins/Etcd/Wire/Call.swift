@@ -2,6 +2,7 @@
 import NIOCore
 import RaftCore
 import RaftDaemon
+import RaftKeyValue
 import SwiftProtobuf
 
 /// The owner of a call that lasts longer than one step.
@@ -72,6 +73,11 @@ final class Call {
     /// The call in the metrics, and its span.
     let metered: GatewayMeter.Call
     var handler: (any CallHandler)?
+    var caller: KeyValueCaller
+    /// The right that the caller needs in each state that the call reads; nil if the call needs no user.
+    var right: KeyValueRight?
+    /// The version of the users and roles against which the call was last checked.
+    var accessVersion: UInt64?
     /// The time at which the call ends with an error, whatever it waits for.
     var expiry: NIODeadline?
     private let deadline: NIODeadline?
@@ -119,6 +125,8 @@ final class Call {
         method = known ?? .version
         format = head.isGRPC ? .grpc : method.givesStream ? .jsonLines : .json
         requiresLeader = head.requiresLeader
+        caller = connection.credentials.caller(withToken: head.token)
+        right = method.right
         deadline = head.timeout.map { now + $0 }
         if !method.takesStream { incompleteSince = now }
         if let refusal = connection.refusal { fail(refusal) }

@@ -27,6 +27,9 @@ final class Connection {
     var lastProgress: NIODeadline
     /// The memory of the watches of all its calls.
     var watchBytes = 0
+    /// The number of its calls in the queue of the ``PasswordHasher``.
+    var waitingPasswords = 0
+    var credentials = Credentials(commonName: nil)
     /// Whether the client has connected while the gateway was closed. Probes are answered, and calls are refused.
     var servesOnlyPages = false
     /// The error of all calls, if the daemon has refused the client.

@@ -12,6 +12,7 @@ struct RequestHead {
     var requiresLeader = false
     var timeout: TimeAmount?
     var traceparent: String?
+    var token: String?
 
     mutating func add(_ name: String, _ value: String) {
         var name = name
@@ -32,6 +33,8 @@ struct RequestHead {
         case "hasleader", "grpc-metadata-hasleader": requiresLeader = "true" ~= value
         case "grpc-timeout": timeout = Self.timeout(value)
         case "traceparent": traceparent = text
+        case "token": token = text
+        case "authorization": token = token ?? text
         default: break
         }
     }

@@ -47,21 +47,23 @@ public struct KeyValueAccess: Sendable {
     /// Creates a state from the users and roles of another store.
     /// - Throws: ``KeyValueError`` if a name repeats, a limit is exceeded, or authentication is on without `root`.
     public init(isEnabled: Bool, revision: UInt64, users: [KeyValueUser], roles: [KeyValueRole]) throws(KeyValueError) {
+        // The last change of a store can take it beyond its limit, and its export must still be imported.
+        let limit = 2 * Self.maximumBytes
         for role in roles {
-            try apply(.addRole(role.name), at: 0)
+            try apply(.addRole(role.name), at: 0, limit: limit)
             for span in role.permissions.map(\.span) {
                 try KeyValueLimits.check(bound: max(span.key.count, span.rangeEnd.count))
             }
             setGrants(Grants(role.permissions), of: Name(role.name.utf8))
         }
         for user in users {
-            try apply(.addUser(user.name, passwordHash: user.passwordHash), at: 0)
+            try apply(.addUser(user.name, passwordHash: user.passwordHash), at: 0, limit: limit)
             var account = try account(named: user.name)
             account.roles = Set(user.roles.map { Name($0.utf8) }).sorted { $0.lexicographicallyPrecedes($1) }
             for role in account.roles { try Self.check(name: role) }
             store(account)
         }
-        try checkRoom()
+        try checkRoom(limit)
         if isEnabled { try apply(.enable, at: 0) }
         self.revision = min(max(1, revision), 1 << 62)
     }
@@ -143,7 +145,7 @@ public struct KeyValueAccess: Sendable {
     // MARK: Changes
 
     /// Makes a change, or throws and changes nothing.
-    mutating func apply(_ change: AccessChange, at now: Int64) throws(KeyValueError) {
+    mutating func apply(_ change: AccessChange, at now: Int64, limit: Int = maximumBytes) throws(KeyValueError) {
         switch change {
         case .enable:
             guard let root = try? account(named: "root") else {
@@ -168,7 +170,7 @@ public struct KeyValueAccess: Sendable {
             guard !name.isEmpty else { throw KeyValueError(.emptyUserName, "the name of the user is empty") }
             guard logins[name] == nil else { throw KeyValueError(.userExists, "the user exists already") }
             for field in [name, hash] { try Self.check(name: field) }
-            try checkRoom()
+            try checkRoom(limit)
             storeWithNewLogin(Account(name: name, login: 0, passwordHash: hash))
         case .deleteUser(let user):
             try protectRoot(user)
@@ -183,7 +185,7 @@ public struct KeyValueAccess: Sendable {
             let name = Name(role.utf8)
             if name != Self.root { _ = try self.role(role) }
             guard !account.roles.contains(name) else { return }
-            try checkRoom()
+            try checkRoom(limit)
             account.roles.insert(name, at: account.roles.count { $0.lexicographicallyPrecedes(name) })
             store(account)
         case .revokeRole(let role, let user):
@@ -199,7 +201,7 @@ public struct KeyValueAccess: Sendable {
             guard !name.isEmpty else { throw KeyValueError(.emptyRoleName, "the name of the role is empty") }
             guard grants[name] == nil else { throw KeyValueError(.roleExists, "the role exists already") }
             try Self.check(name: name)
-            try checkRoom()
+            try checkRoom(limit)
             setGrants(Grants([]), of: name)
         case .deleteRole(let role):
             try protectRoot(role)
@@ -216,7 +218,7 @@ public struct KeyValueAccess: Sendable {
             }
             var permissions = try self.role(role).permissions
             let index = permissions.firstIndex { $0.span == span }
-            if index == nil { try checkRoom() }
+            if index == nil { try checkRoom(limit) }
             // An imported role can have a span twice.
             permissions.removeAll { $0.span == span }
             permissions.insert(permission, at: index ?? permissions.count)
@@ -237,10 +239,10 @@ public struct KeyValueAccess: Sendable {
             .keyTooLong, "a name or hash of a user or role has \(name.count) bytes; at most \(nameBytes) are allowed")
     }
 
-    private func checkRoom() throws(KeyValueError) {
-        guard bytes > Self.maximumBytes else { return }
+    private func checkRoom(_ limit: Int) throws(KeyValueError) {
+        guard bytes > limit else { return }
         throw KeyValueError(
-            .tooManyKeys, "users and roles have \(bytes) bytes, and their limit is \(Self.maximumBytes); delete some")
+            .tooManyKeys, "users and roles have \(bytes) bytes, and their limit is \(limit); delete some")
     }
 
     /// Throws if authentication is on and all names are `root`.

@@ -34,7 +34,8 @@ extension PutRequest {
 }
 
 extension KeyValueTransaction {
-    func checkForm() throws(KeyValueError) {
+    /// Throws if the transaction would be refused in every state, such as for a key that it puts twice.
+    public func checkForm() throws(KeyValueError) {
         var total = 0
         try checkParts(room: KeyValueLimits.operations, total: &total)
         if success.count > 1 || failure.count > 1 || total > comparisons.count + success.count + failure.count {

@@ -7,7 +7,7 @@ import RaftPlatform
 struct StoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "store", abstract: "Shows the size of the key-value store, limits it, and compacts its history.",
-        subcommands: [Status.self, Limits.self, Compact.self],
+        subcommands: [Status.self, Limits.self, Compact.self, RootPasswordCommand.self],
         example: "raftctl store status")
 
     struct Status: AsyncParsableCommand {

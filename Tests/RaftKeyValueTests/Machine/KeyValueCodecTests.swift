@@ -44,6 +44,16 @@ struct KeyValueCodecTests {
         let commands: [KeyValueCommand] = [
             .grant(nil, timeToLive: .seconds(1)), .revoke(0), .compact(-1), .setLimits(KeyValueLimits()),
         ]
+        let changes: [AccessChange] = [
+            .enable, .disable, .addUser("u", passwordHash: [1]), .deleteUser("u"), .addRole("r"), .deleteRole("r"),
+            .setPassword(user: "u", passwordHash: [1]), .grantRole("r", user: "u"), .revokeRole("r", user: "u"),
+            .grantPermission(.init(.write, .prefix([1])), role: "r"), .revokePermission(.all, role: "r"),
+            .logIn(user: "u", passwordHash: [1], tokenDigest: [2]),
+        ]
+        let checked = (changes.map(KeyValueCommand.access) + [.put(key: [1], value: [2], lease: 3)]).map {
+            KeyValueCommand.checked($0, caller: .user("c"))
+        }
+        try check(checked, encode: { try $0.encoded() }, decode: KeyValueCommand.init(decoding:))
         try check(
             commands + (1...60).map { _ in requests.command() }, encode: { try $0.encoded() },
             decode: KeyValueCommand.init(decoding:))

@@ -40,13 +40,19 @@ struct PlainPutTests {
         #expect(store.machine.keys(of: 5).isEmpty && store.refusal(of: .put(key: [1], value: [])) == .storeFull)
     }
 
-    @Test("A put that is changed, cut or extended is treated as the decoder treats it (C7, C9)")
-    func damaged() throws {
-        var store = try DrivenMachine()
-        let put = try KeyValueCommand.put(key: [1, 2], value: [3, 4, 5]).encoded()
+    @Test(
+        "A put that is changed, cut or extended is treated as the decoder treats it (C7, C9)",
+        arguments: [nil, .anonymous, .user("app"), AccessTests.token] as [KeyValueCaller?])
+    func damaged(caller: KeyValueCaller?) throws {
+        var store = try AccessTests.store()
+        // The token is renewed from now on.
+        try store.wait(.seconds(1800))
+        let command = KeyValueCommand.put(key: [1, 2], value: [3, 4, 5])
+        let put = try (caller.map { .checked(command, caller: $0) } ?? command).encoded()
+        #expect(put.withUnsafeBytes { PlainPut($0) != nil })
         for place in put.indices {
             try compare(Array(put[..<place]), on: &store)
-            for byte in [0, 1, 2, 8, 255] as [UInt8] {
+            for byte in [0, 1, 2, 8, 15, 255] as [UInt8] {
                 try compare(put[..<place] + [byte] + put[(place + 1)...], on: &store)
             }
         }

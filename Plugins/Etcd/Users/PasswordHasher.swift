@@ -1,0 +1,146 @@
+#if Etcd
+import CBcrypt
+import Dispatch
+import NIOCore
+import RaftCore
+import Synchronization
+
+#if canImport(Glibc)
+import Glibc
+#endif
+
+/// Hashes and checks passwords with bcrypt, one at a time for all event loops. Connections take turns.
+///
+/// A hash takes about 60 ms of CPU, and a client needs no right to ask for one. So it gets only idle CPU at first.
+final class PasswordHasher: Sendable {
+    /// The work for one call. It is skipped if the call has ended before its turn.
+    private final class Job: CallHandler, Sendable {
+        let work: @Sendable () -> [UInt8]?
+        let promise: EventLoopPromise<[UInt8]?>
+        let isWanted = Atomic(true)
+
+        init(_ work: @escaping @Sendable () -> [UInt8]?, promise: EventLoopPromise<[UInt8]?>) {
+            self.work = work
+            self.promise = promise
+        }
+
+        func callEnded() { isWanted.store(false, ordering: .relaxed) }
+    }
+
+    /// The time for which a job waits for idle CPU. Then it takes its share, so that logins work on a busy host too.
+    private static var idleTimeout: DispatchTimeInterval { .milliseconds(500) }
+
+    private let offload: @Sendable (@escaping @Sendable () -> Void) -> Void
+    private let jobs = Mutex(FairQueue<ObjectIdentifier, Job>())
+    private let idleThread = IdleThread()
+
+    /// - Parameter offload: Runs work on the hasher's thread, in order. Tests replace it.
+    init(offload: (@Sendable (@escaping @Sendable () -> Void) -> Void)? = nil) {
+        let queue = DispatchQueue(label: "etcd-passwords")
+        self.offload = offload ?? { queue.async(execute: $0) }
+    }
+
+    /// Passes the hash of a new password on, unless the call has ended. Errors end the call.
+    func hash(_ password: String, for call: Call, then: @escaping ([UInt8]) throws -> Void) throws(EtcdError) {
+        guard password.utf8.count <= RAFT_BCRYPT_PASSWORD_BYTES, !password.utf8.contains(0) else {
+            throw EtcdError(.invalidArgument, "bcrypt takes a password of at most 72 bytes, without a zero byte")
+        }
+        try run(password, like: nil, for: call) { hash in
+            guard let hash else { throw EtcdError(.internalError, "libcrypt cannot make a bcrypt hash on this host") }
+            try then(hash)
+        }
+    }
+
+    /// Passes on whether a password has a hash, unless the call has ended. Errors end the call.
+    /// - Parameter decoy: The hash whose time it takes if `hash` is not valid, so that the time tells no names.
+    func check(
+        _ password: String, against hash: [UInt8], decoy: [UInt8], for call: Call, then: @escaping (Bool) throws -> Void
+    ) throws(EtcdError) {
+        // C would end the password at a zero byte.
+        let canMatch = Self.isValid(hash) && !password.utf8.contains(0)
+        try run(password, like: [hash, decoy].first(where: Self.isValid), for: call) { result in
+            let difference = result.map { zip($0, hash).reduce(0 as UInt8) { $0 | ($1.0 ^ $1.1) } }
+            try then(canMatch && difference == 0)
+        }
+    }
+
+    /// Returns whether a hash is one of bcrypt with a cost of at most 16, which takes about four seconds.
+    static func isValid(_ hash: [UInt8]) -> Bool {
+        hash.count == RAFT_BCRYPT_HASH_BYTES && ["$2a$", "$2b$", "$2y$"].contains { hash.starts(with: $0.utf8) }
+            && (4...16).contains(Int(String(decoding: hash[4..<6], as: UTF8.self)) ?? 0)
+    }
+
+    private func run(
+        _ password: String, like model: [UInt8]?, for call: Call, then: @escaping ([UInt8]?) throws -> Void
+    ) throws(EtcdError) {
+        let connection = call.connection
+        let limits = connection.server.options.limits
+        // Half of the queue is kept for connections that have nothing in it.
+        let limit = connection.waitingPasswords == 0 ? limits.passwords : limits.passwords / 2
+        let bytes = call.requestBytes
+        guard connection.waitingPasswords < limits.passwordsOfConnection, jobs.withLock({ $0.count }) < limit,
+            connection.hold(bytes, for: .reads)
+        else { throw .tooManyRequests }
+        connection.waitingPasswords += 1
+
+        let text = password.utf8.prefix(Int(RAFT_BCRYPT_PASSWORD_BYTES)).map { CChar(truncatingIfNeeded: $0) } + [0]
+        let setting = model.map { String(decoding: $0, as: UTF8.self) }
+        let job = Job(
+            {
+                var hash = [UInt8](repeating: 0, count: Int(RAFT_BCRYPT_HASH_BYTES))
+                return raft_bcrypt(text, setting, &hash) ? hash : nil
+            }, promise: connection.server.loop.makePromise())
+        call.handler = job
+        job.promise.futureResult.assumeIsolated().whenSuccess { hash in
+            connection.waitingPasswords -= 1
+            connection.release(bytes, for: .reads)
+            do { if !call.hasEnded { try then(hash) } } catch { call.fail(error) }
+        }
+        jobs.withLock { [client = ObjectIdentifier(connection)] in $0.append(job, for: client) }
+        offload { self.runNext() }
+    }
+
+    private func runNext() {
+        guard let job = jobs.withLock({ $0.popFirst() }) else { return }
+        guard job.isWanted.load(ordering: .relaxed) else { return job.promise.succeed(nil) }
+        job.promise.succeed(idleThread.run(job.work, until: .now() + Self.idleTimeout) ?? job.work())
+    }
+}
+
+/// At most one thread with the lowest priority. It holds no lock while it works, because it may not run for long.
+private final class IdleThread: Sendable {
+    private let isFree = DispatchSemaphore(value: 1)
+    private let work = Mutex<(@Sendable () -> [UInt8]?)?>(nil)
+    private let result = Mutex<[UInt8]?>(nil)
+
+    /// Waits for the result of `body`; nil if it is not there in time. Only one thread may call this at a time.
+    func run(_ body: @escaping @Sendable () -> [UInt8]?, until deadline: DispatchTime) -> [UInt8]? {
+        guard isFree.wait(timeout: deadline) == .success else { return nil }
+        work.withLock { $0 = body }
+        // A thread of Dispatch would keep the priority for other work.
+        var thread = pthread_t()
+        let argument = Unmanaged.passRetained(self)
+        let start: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
+            if let argument { Unmanaged<IdleThread>.fromOpaque(argument).takeRetainedValue().main() }
+            return nil
+        }
+        guard pthread_create(&thread, nil, start, argument.toOpaque()) == 0 else {
+            argument.release()
+            isFree.signal()
+            return nil
+        }
+        pthread_detach(thread)
+        guard isFree.wait(timeout: deadline) == .success else { return nil }
+        defer { isFree.signal() }
+        return result.withLock { $0 }
+    }
+
+    private func main() {
+        let body = work.withLock { $0.take() }
+        raft_use_idle_priority()
+        let hash = body?()
+        result.withLock { $0 = hash }
+        isFree.signal()
+    }
+}
+#endif
