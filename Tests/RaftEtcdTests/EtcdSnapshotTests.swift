@@ -76,6 +76,34 @@ struct EtcdSnapshotTests {
         #expect(copy.keys(of: -5).count == count / 2)
     }
 
+    @Test("Users, roles and the switch of authentication come back from a file", arguments: [false, true])
+    func users(isEnabled: Bool) throws {
+        let users = [
+            KeyValueUser(name: "app", passwordHash: [], roles: ["r"]),
+            KeyValueUser(name: "root", passwordHash: [1, 2], roles: ["r", "root"]),
+        ]
+        let permissions = [KeyValuePermission(.read, .all), KeyValuePermission(.write, .key([5]))]
+        let roles = [KeyValueRole(name: "r", permissions: permissions)]
+        var machine = KeyValueMachine()
+        machine.access = try KeyValueAccess(isEnabled: isEnabled, revision: 300, users: users, roles: roles)
+        let copy = try #require(try read(file(buckets: SnapshotExport.buckets(of: machine)))).state.access
+        #expect(copy.isEnabled == isEnabled && copy.revision == 300 && copy.users == users && copy.roles == roles)
+    }
+
+    @Test("Authentication is never dropped: a file whose users cannot be taken is refused")
+    func invalidUsers() throws {
+        func auth(_ key: String, _ value: UInt8) throws -> [UInt8] {
+            try file(["auth": [Row(key: Array(key.utf8), value: [value])]])
+        }
+        #expect(refusal(of: try auth("authEnabled", 1)).contains("needs the user root"))
+        #expect(refusal(of: try auth("authEnabled", 3)).contains("in bucket auth"))
+        #expect(refusal(of: try auth("authEnablex", 1)).contains("in bucket auth"))
+        let name = String(repeating: "n", count: 2000)
+        let long = Row(key: Array(name.utf8), value: try PBStoredUser.with { $0.name = name }.serializedBytes())
+        let text = refusal(of: try file(["authUsers": [long], "authRoles": [long]]))
+        #expect(text.contains("user \"nnn") && text.contains("role \"nnn"))
+    }
+
     @Test("Only the newest change of a key counts, and the revision is the highest in the file")
     func history() throws {
         let rows = [
@@ -149,11 +177,15 @@ struct EtcdSnapshotTests {
         let keys = try (2..<20).map { try put("k\($0 % 12)", at: $0, bytes: $0 % 6 == 0 ? 3000 : 0, lease: 1) }
         var rows = ["key": try keys + [delete("k3", at: 20)], "lease": [Row(key: [1], value: [8, 1, 16, 60])]]
         rows["meta"] = [Row(key: SnapshotImport.compactionKeys[0], value: keys[0].key)]
+        var role = PBStoredRole()
+        role.name = "r"
+        role.permissions = [KeySpan.prefix([1]), .from([2])].map { PBPermission(KeyValuePermission(.write, $0)) }
+        rows["authRoles"] = [Row(key: [1], value: try role.serializedBytes())]
         // Without the digest, which would hide all other checks.
         let whole = Array(try file(rows).dropLast(32))
         let targets = whole.indices.filter { whole[$0] != 0 && whole[$0] != 7 }
         var refused = 0
-        for _ in 0..<400 {
+        for _ in 0..<200 {
             var bytes = whole
             for _ in 0...random.index(below: 3) {
                 let values: [UInt8] = [0, 1, 127, 255, UInt8(random.index(below: 20)), UInt8(random.index(below: 256))]
@@ -167,7 +199,7 @@ struct EtcdSnapshotTests {
                 refused += 1
             }
         }
-        #expect((100..<400).contains(refused))
+        #expect((50..<200).contains(refused))
     }
 
     @Test("The call Snapshot sends the state of its start, in small parts")

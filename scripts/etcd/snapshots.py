@@ -97,7 +97,10 @@ class Server(Cluster):
         for lease in self.etcdctl("lease", "list").splitlines()[1:]:
             found = json.loads(self.etcdctl("lease", "timetolive", "--keys", lease, "-w", "json"))
             leases[lease] = found["granted-ttl"], sorted(found["keys"] or [])
-        return items["header"]["revision"], {"keys": items.get("kvs"), "leases": leases}
+        users = [self.etcdctl("auth", "status")]
+        for kind in ["user", "role"]:
+            users += [self.etcdctl(kind, "get", name) for name in self.etcdctl(kind, "list").split()]
+        return items["header"]["revision"], {"keys": items.get("kvs"), "leases": leases, "users": users}
 
 
 # MARK: What the servers write, each in its turn
@@ -127,6 +130,21 @@ def leases_and_history(server, turn):
         server.call("DeleteRange", key=b"%d" % turn, range_end=b"%d5" % turn)
     if turn > 0:
         server.call("LeaseRevoke", ID=turn)
+
+
+def users(server, turn):
+    if turn == 0:
+        for command in ["user add root:secret", "user grant-role root root", "auth enable"]:
+            server.etcdctl(*command.split())
+    else:
+        # The other server has hashed this password.
+        server.login = [f"--user=user{turn - 1}:word{turn - 1}"]
+        server.etcdctl("put", f"{turn - 1}/key", "value")
+    server.login = ["--user=root:secret"]
+    for command in ["user add userN:wordN", "user add certifiedN --no-password", "role add roleN",
+                    "role grant-permission roleN read z --from-key", "role grant-permission roleN write key",
+                    "role grant-permission roleN readwrite N/ --prefix", "user grant-role userN roleN"]:
+        server.etcdctl(*command.replace("N", str(turn)).split())
 
 
 # MARK: The checks
@@ -199,5 +217,5 @@ if options.time:
     measure(options.time, options.value_bytes)
 else:
     other_files()
-    for write in [nothing, leases_and_history, large_values, deep_tree]:
+    for write in [nothing, leases_and_history, large_values, deep_tree, users]:
         move_twice(write)

@@ -163,6 +163,23 @@ extension PBItem {
     }
 }
 
+extension PBPermission {
+    init(_ permission: KeyValuePermission) {
+        self.init()
+        permType = Kind(rawValue: Int(permission.kind.rawValue)) ?? .read
+        key = Data(permission.span.key)
+        rangeEnd = Data(permission.span.rangeEnd)
+    }
+}
+
+extension KeyValuePermission {
+    /// Returns nil for an unknown kind.
+    init?(_ permission: PBPermission) {
+        guard let kind = UInt8(exactly: permission.permType.rawValue).flatMap(Kind.init) else { return nil }
+        self.init(kind, KeySpan(key: [UInt8](permission.key), rangeEnd: [UInt8](permission.rangeEnd)))
+    }
+}
+
 extension PBEvent {
     init(_ event: KeyValueEvent) {
         self.init()

@@ -15,12 +15,19 @@ enum SnapshotExport {
     static func buckets(of machine: KeyValueMachine) throws -> [String: Rows] {
         let compacted = key(of: machine.revision + revisionStep, place: 0)
         let meta = SnapshotImport.compactionKeys.map { Row(key: $0, value: compacted) }
+        let access = machine.access
+        let auth = [
+            Row(key: [UInt8]("authEnabled".utf8), value: [access.isEnabled ? 1 : 0]),
+            Row(key: [UInt8]("authRevision".utf8), value: bigEndian(access.revision)),
+        ]
         let empty = Rows(sorting: [])
         return [
             "key": rows(of: machine.itemsByRevision(), endingAt: compacted),
             "meta": Rows(sorting: meta),
             "lease": Rows(sorting: try machine.leases.map(row)),
-            "auth": empty, "authUsers": empty, "authRoles": empty,
+            "auth": Rows(sorting: auth),
+            "authUsers": Rows(sorting: try access.users.map(row)),
+            "authRoles": Rows(sorting: try access.roles.map(row)),
             "alarm": empty, "cluster": empty, "members": empty, "members_removed": empty,
         ]
     }
@@ -57,6 +64,22 @@ enum SnapshotExport {
         let time = lease.timeToLive.components
         stored.ttl = time.seconds + time.attoseconds.signum()
         return Row(key: bigEndian(stored.id), value: try stored.serializedBytes())
+    }
+
+    private static func row(of user: KeyValueUser) throws -> Row {
+        var stored = PBStoredUser()
+        stored.name = user.name
+        stored.password = Data(user.passwordHash)
+        stored.roles = user.roles
+        stored.options.noPassword = user.passwordHash.isEmpty
+        return Row(key: [UInt8](user.name.utf8), value: try stored.serializedBytes())
+    }
+
+    private static func row(of role: KeyValueRole) throws -> Row {
+        var stored = PBStoredRole()
+        stored.name = role.name
+        stored.permissions = role.permissions.map { PBPermission($0) }
+        return Row(key: [UInt8](role.name.utf8), value: try stored.serializedBytes())
     }
 
     private static func bigEndian(_ number: some FixedWidthInteger) -> [UInt8] {

@@ -61,11 +61,7 @@ struct SnapshotImport {
         }
         var machine = KeyValueMachine()
         do { machine = try builder.finish(at: revision) } catch { addProblem("\(error)") }
-        for bucket in ["authUsers", "authRoles"] {
-            try file.readBackwards(bucket: bucket) { name, _ in
-                addProblem("\(Self.quoted([UInt8](name))) in \(bucket): the store has no users and roles")
-            }
-        }
+        try readAccess(into: &machine)
         checkLimits(of: machine)
         guard problems.isEmpty else {
             if problemCount > problems.count { problems.append("and \(problemCount - problems.count) more") }
@@ -74,8 +70,11 @@ struct SnapshotImport {
                 "\(path) has data that the store cannot hold, so nothing was changed; change this in etcd, and take a "
                     + "new snapshot:\n  " + problems.joined(separator: "\n  "))
         }
+        let access = machine.access
         let summary =
-            "a snapshot of etcd at revision \(revision); keys: \(machine.count), leases: \(machine.status.leases)"
+            "a snapshot of etcd at revision \(revision); keys: \(machine.count), leases: \(machine.status.leases), "
+            + "users: \(access.users.count), roles: \(access.roles.count); authentication is "
+            + (access.isEnabled ? "on" : "off")
         return (machine, [summary] + warnings.map { "warning: " + $0 })
     }
 
@@ -136,6 +135,53 @@ struct SnapshotImport {
         warnings.append(
             "keys whose lease is not in the file stay until you delete them, as in etcd: \(orphans.count), such as "
                 + Self.quoted(orphans.example))
+    }
+
+    private mutating func readAccess(into machine: inout KeyValueMachine) throws {
+        var isEnabled = false
+        var revision: UInt64 = 1
+        try file.readBackwards(bucket: "auth") { key, value in
+            switch String(decoding: key, as: UTF8.self) {
+            case "authEnabled" where value.count == 1 && value[0] <= 1: isEnabled = value[0] == 1
+            case "authRevision" where value.count == 8:
+                revision = UInt64(bigEndian: value.loadUnaligned(as: UInt64.self))
+            // Skipping it could turn authentication off.
+            default: throw Damage("the row \(Self.quoted([UInt8](key))) is not valid")
+            }
+        }
+        var users: [KeyValueUser] = []
+        try file.readBackwards(bucket: "authUsers") { name, value in
+            let stored = try Self.decode(value, as: PBStoredUser.self)
+            let hash = stored.options.noPassword ? [] : [UInt8](stored.password)
+            let user = KeyValueUser(name: stored.name, passwordHash: hash, roles: stored.roles)
+            if fits("user \(Self.quoted([UInt8](name)))", users: [user]) { users.append(user) }
+        }
+        var roles: [KeyValueRole] = []
+        try file.readBackwards(bucket: "authRoles") { name, value in
+            let stored = try Self.decode(value, as: PBStoredRole.self)
+            // A permission of an unknown kind allows nothing in etcd.
+            let permissions = stored.permissions.compactMap { KeyValuePermission($0) }
+            let role = KeyValueRole(name: stored.name, permissions: permissions)
+            if fits("role \(Self.quoted([UInt8](name)))", roles: [role]) { roles.append(role) }
+        }
+        do {
+            machine.access = try KeyValueAccess(isEnabled: isEnabled, revision: revision, users: users, roles: roles)
+        } catch {
+            addProblem("\(error)")
+        }
+        guard isEnabled else { return }
+        warnings.append("users restrict only etcd's API; clients of clients.listen, such as raftctl, reach all keys")
+    }
+
+    /// Checks a user or role alone, so that a problem can name it.
+    private mutating func fits(_ name: String, users: [KeyValueUser] = [], roles: [KeyValueRole] = []) -> Bool {
+        do {
+            _ = try KeyValueAccess(isEnabled: false, revision: 1, users: users, roles: roles)
+            return true
+        } catch {
+            addProblem("\(name): \(error)")
+            return false
+        }
     }
 
     /// Refuses only what no store can reach, so that each of our own snapshots can be restored.
