@@ -1,18 +1,20 @@
 #!/usr/bin/env python3
-"""Keys, watches and leases of etcd's API as a small program: one node, in memory. It is the reference where no etcd is.
+"""Keys, watches, leases and users of etcd's API as a small program: one node, in memory. It is the reference where no etcd is.
 
 usage: model.py PORT [FAULT]     serves JSON on PORT and gRPC on PORT + 1; needs the module grpc
 A FAULT breaks one rule on purpose: search this file for `fault(`.
 """
-import bisect, concurrent.futures, http.server, json, queue, random, sys, threading, time
+import bisect, concurrent.futures, functools, http.server, itertools, json, queue, random, sys, threading, time
 import grpc
-from api import METHODS, Refused, decode, encode, from_json, to_json
+from api import METHODS, JSONClient, Refused, decode, encode, from_json, to_json
 
 PORT, VERSION = int(sys.argv[1]), "3.6.0"
 lock = threading.RLock()
 revision, compacted = 1, 0
 keys, versions = [], {}  # All keys in order; for each, its (revision, item or None).
 log, leases, streams = [], {}, []  # The log has (revision, events).
+users, roles, tokens = {}, {}, {}  # A role maps (key, range end) to the kind of right. A token maps to its user's name.
+auth = {"enabled": False, "authRevision": 1}
 
 
 def fault(name): return name in sys.argv[2:]
@@ -146,8 +148,6 @@ def execute(name, request, events):
 
 def keyed(name):
     def serve(request):
-        check_form(name, request)
-        check_overlap([{"request_" + name: request}])
         events = []
         reply = execute(*plan(name, request), events)
         commit(events)
@@ -204,10 +204,128 @@ def time_to_live(request):
     return {"ID": request["ID"], "TTL": int(end - time.monotonic()), "grantedTTL": seconds, "keys": found}
 
 
+# MARK: Users
+
+def user(name): return users.get(name) or refuse(9, "user name not found")
+def role(name): return roles[name] if name in roles else refuse(9, "role name not found")
+
+
+def protect_root(*names):
+    if auth["enabled"] and set(names) == {"root"}: refuse(3, "invalid auth management")
+
+
+def log_out(name):
+    for token in [token for token in tokens if tokens[token] == name and not fault("keep-token")]:
+        del tokens[token]
+
+
+def authenticate(request):
+    if not auth["enabled"]: refuse(9, "authentication is not enabled")
+    if users.get(request.get("name"), {}).get("password") != request.get("password", ""):
+        refuse(3, "authentication failed, invalid user ID or password")
+    token = random.randbytes(16).hex()
+    tokens[token] = request["name"]
+    return {"token": token}
+
+
+def change_users(method, request):
+    """Returns early if the call does not raise `authRevision`."""
+    name, role_name = request.get("name") or request.get("user"), request.get("role")
+    if method == "AuthEnable":
+        if "root" not in users: refuse(9, "root user does not exist")
+        if "root" not in users["root"]["roles"]: refuse(9, "root user does not have root role")
+        auth["enabled"] = True
+        return {}
+    elif method == "AuthDisable":
+        if not auth["enabled"]: return {}
+        auth["enabled"] = False
+        tokens.clear()
+    elif method == "UserAdd":
+        if not name: refuse(3, "user name is empty")
+        if name in users: refuse(9, "user name already exists")
+        has_password = not request.get("options", {}).get("no_password")
+        users[name] = {"password": request.get("password", "") if has_password else None, "roles": set()}
+    elif method == "UserDelete":
+        protect_root(name)
+        user(name)
+        del users[name]
+        log_out(name)
+    elif method == "UserChangePassword":
+        if user(name)["password"] is not None: users[name]["password"] = request.get("password", "")
+        log_out(name)
+    elif method == "UserGrantRole":
+        if role_name in user(name)["roles"]: return {}
+        if role_name != "root": role(role_name)
+        users[name]["roles"].add(role_name)
+    elif method == "UserRevokeRole":
+        protect_root(name, role_name)
+        if role_name not in user(name)["roles"]: refuse(9, "role is not granted to the user")
+        users[name]["roles"].remove(role_name)
+    elif method == "RoleAdd":
+        if not name: refuse(3, "role name is empty")
+        if name in roles: refuse(9, "role name already exists")
+        roles[name] = {}
+    elif method == "RoleDelete":
+        protect_root(role_name)
+        role(role_name)
+        del roles[role_name]
+        for other in users.values():
+            other["roles"].discard(role_name)
+    elif method == "RoleGrantPermission":
+        span = request["perm"] if "perm" in request else refuse(3, "permission not given")
+        if "key" not in span or not covers(span, span["key"]): refuse(3, "invalid auth management")
+        role(name)[span["key"], span.get("range_end", b"")] = span.get("permType", "READ")
+    elif not role(role_name).pop((request.get("key"), request.get("range_end", b"")), None):
+        refuse(9, "permission is not granted to the role")
+    auth["authRevision"] += 1
+    return {}
+
+
+def permissions(grants): return [{"permType": kind, "key": key, "range_end": end} for (key, end), kind in sorted(grants.items())]
+
+
+def has_right(name, kind, span):
+    """The first key without the right is the start of the span, or follows a grant. So only these are tried."""
+    grants = [grant for role_name in users[name]["roles"] for grant in permissions(roles[role_name]) if kind in grant["permType"]]
+    ends = [grant["range_end"] or grant["key"] + b"\0" for grant in grants if not fault("first-key")]
+    tried = [span.get("key", b"\0")] + [end for end in ends if covers(span, end)]
+    return all(any(covers(grant, key) for grant in grants) for key in tried)
+
+
+def needed_rights(name, request):
+    """Returns pairs of a kind and a span, for an operation or a call; None if it is only for root."""
+    def of_leases(kind, *numbers): return [(kind, {"key": key}) for number in numbers for key in attached(number)]
+    if name == "txn":
+        ops = request.get("success", []) + ([] if fault("one-branch") else request.get("failure", []))
+        inner = [right for op in ops for kind, body in op.items() for right in needed_rights(kind[8:], body)]
+        return [("READ", compare) for compare in request.get("compare", [])] + inner
+    if name in ("range", "Watch"): return [("READ", request)]
+    if name in ("put", "delete_range"):
+        return [("WRITE", request)] + [("READ", request)] * ("prev_kv" in request) + of_leases("WRITE", request.get("lease"))
+    if name in ("LeaseRevoke", "LeaseKeepAlive"): return of_leases("WRITE", request.get("ID"))
+    if name == "LeaseTimeToLive": return of_leases("READ", request.get("ID")) if request.get("keys") else []
+    if name == "LeaseLeases": return of_leases("READ", *leases)
+    if name in ("LeaseGrant", "MemberList") or name == "Alarm" and "action" not in request: return []
+
+
+def check_rights(token, method, request):
+    if not auth["enabled"] or method == "Authenticate":
+        return
+    if not token: refuse(3, "user name is empty")
+    name = tokens.get(token) or refuse(16, "invalid auth token")
+    own_roles = user(name)["roles"]
+    if "root" in own_roles or method == "UserGet" and request.get("name") == name or (
+            method == "RoleGet" and request.get("role") in own_roles):
+        return
+    needed = needed_rights(OPERATIONS.get(method, method), request)
+    if needed is None or not all(has_right(name, *right) for right in needed): refuse(7, "permission denied")
+
+
 # MARK: Watches
 
 class Stream:
-    def __init__(self):
+    def __init__(self, token):
+        self.token = token
         self.watches, self.next, self.replies = {}, 0, queue.Queue()
 
     def send(self, number, **reply): self.replies.put({"header": header(), "watch_id": number, **reply})
@@ -225,6 +343,11 @@ class Stream:
     def take(self, request):
         if "create_request" in request:
             watch = request["create_request"]
+            try:
+                check_rights(self.token, "Watch", watch)
+            except Refused as error:
+                code = {3: "InvalidArgument", 7: "PermissionDenied", 16: "Unauthenticated"}.get(error.args[0])
+                return self.send(-1, created=True, canceled=True, cancel_reason=f"rpc error: code = {code} desc = {error.args[1]}")
             if watch.get("range_end", b"\0") != b"\0" and watch["range_end"] <= watch.get("key", b"\0"):
                 return self.send(-1, created=True, canceled=True, cancel_reason="mvcc: watcher range is empty")
             if watch.get("watch_id") in self.watches:
@@ -247,8 +370,8 @@ class Stream:
             self.replies.put({"header": {**header(), "revision": revision + fault("early-progress")}, "watch_id": -1})
 
 
-def watch(requests, is_open):
-    stream = Stream()
+def watch(requests, token, is_open):
+    stream = Stream(token)
 
     def receive():
         try:
@@ -271,21 +394,30 @@ def watch(requests, is_open):
 # MARK: Servers
 
 URL = f"http://127.0.0.1:{PORT}"
+OPERATIONS = {"Range": "range", "Put": "put", "DeleteRange": "delete_range", "Txn": "txn"}
 HANDLERS = {
-    "Range": keyed("range"), "Put": keyed("put"), "DeleteRange": keyed("delete_range"), "Txn": keyed("txn"),
+    **{method: keyed(name) for method, name in OPERATIONS.items()},
+    **{method: functools.partial(change_users, method) for method, call in METHODS.items()
+       if ".Auth/" in call.path and call.reply == "OnlyHeader"},
     "Compact": compact, "LeaseGrant": grant, "LeaseRevoke": revoke, "LeaseKeepAlive": keep_alive,
     "LeaseTimeToLive": time_to_live, "LeaseLeases": lambda _: {"leases": [{"ID": number} for number in leases]},
     "MemberList": lambda _: {"members": [{"ID": 1, "name": "1", "peerURLs": [URL], "clientURLs": [URL]}]},
     "Status": lambda _: {"version": VERSION, "dbSize": 4096, "dbSizeInUse": 4096, "leader": 1, "raftTerm": 1},
-    "Alarm": lambda _: {}, "Defragment": lambda _: {}, "AuthStatus": lambda _: {},
-    "Authenticate": lambda _: refuse(9, "authentication is not enabled")}
+    "Alarm": lambda _: {}, "Defragment": lambda _: {}, "AuthStatus": lambda _: auth, "Authenticate": authenticate,
+    "UserList": lambda _: {"users": sorted(users)}, "RoleList": lambda _: {"roles": sorted(roles)},
+    "UserGet": lambda request: {"roles": sorted(user(request.get("name"))["roles"])},
+    "RoleGet": lambda request: {"perm": permissions(role(request.get("role")))}}
 
 
-def serve(method, requests, is_open):
+def serve(method, requests, token, is_open):
     if method == "Watch":
-        yield from watch(requests, is_open)
+        yield from watch(requests, token, is_open)
     for request in requests if method != "Watch" else []:
         with lock:
+            if name := OPERATIONS.get(method):
+                check_form(name, request)
+                check_overlap([{"request_" + name: request}])
+            check_rights(token, method, request)
             reply = {**HANDLERS[method](request), "header": header()}
             if fault("stale-read") and method == "Range" and revision > 9:
                 reply = HANDLERS[method]({**request, "revision": revision - 3})
@@ -298,9 +430,9 @@ class GRPC(grpc.GenericRpcHandler):
         method = details.method.split("/")[-1]
 
         def handle(requests, context):
-            call = METHODS[method]
+            call, token = METHODS[method], dict(context.invocation_metadata()).get("token")
             try:
-                for reply in serve(method, (decode(call.request, data) for data in requests), context.is_active):
+                for reply in serve(method, (decode(call.request, data) for data in requests), token, context.is_active):
                     yield encode(call.reply, reply)
             except Refused as error:
                 context.abort(next(code for code in grpc.StatusCode if code.value[0] == error.args[0]), error.args[1])
@@ -328,17 +460,18 @@ class JSON(http.server.BaseHTTPRequestHandler):
         if method not in HANDLERS and method != "Watch":
             return self.answer(404, {"code": 5, "message": "Not Found"})
         call = METHODS[method]
-        replies = serve(method, [from_json(call.request, body)], lambda: True)
+        replies = serve(method, [from_json(call.request, body)], self.headers.get("Authorization"), lambda: True)
         try:
             if not call.gives_stream:
                 return self.answer(200, to_json(call.reply, next(replies)))
+            first = next(replies)  # It may be refused.
             self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n")
-            for reply in replies:
+            for reply in itertools.chain([first], replies):
                 line = json.dumps({"result": to_json(call.reply, reply)}).encode() + b"\n"
                 self.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
             self.wfile.write(b"0\r\n\r\n")
         except Refused as error:
-            self.answer({5: 404}.get(error.args[0], 400), {"code": error.args[0], "message": error.args[1]})
+            self.answer(JSONClient.STATUS[error.args[0]], {"code": error.args[0], "message": error.args[1]})
         except OSError:
             self.close_connection = True
             replies.close()
