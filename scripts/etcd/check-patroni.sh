@@ -5,22 +5,10 @@
 . "$(dirname "$0")/common.sh"
 get_patroni
 endpoint=${1:-$FOLLOWER}
-programs=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1)
-chown postgres "$work"
 cd "$work"
-for n in 1 2; do
-    cat >"$n.yaml" <<END
-{scope: check-$$, name: node$n, etcd3: {hosts: "${endpoint#http://}"},
- restapi: {listen: "127.0.0.1:$((PORT + n))", connect_address: "127.0.0.1:$((PORT + n))"},
- bootstrap: {dcs: {ttl: 20, loop_wait: 2, retry_timeout: 5}, initdb: [no-sync]},
- postgresql: {listen: "127.0.0.1:$((PORT + 2 + n))", connect_address: "127.0.0.1:$((PORT + 2 + n))", data_dir: $work/data$n,
-  bin_dir: $programs, pgpass: $work/pgpass$n, parameters: {unix_socket_directories: $work, fsync: "off"},
-  basebackup: {checkpoint: fast}, authentication: {superuser: {username: postgres}, replication: {username: replicator}},
-  pg_hba: ["local all all trust", "host all all 127.0.0.1/32 trust", "host replication all 127.0.0.1/32 trust"]}}
-END
-done
-node() { start "node$1" setpriv --reuid postgres --regid postgres --clear-groups patroni "$1.yaml"; }
-sql() { "$programs/psql" -h 127.0.0.1 -p $((PORT + 2 + $1)) -U postgres -Atc "$2"; }
+configure_patroni "hosts: '${endpoint#http://}'"
+node() { start "node$1" "${as_postgres[@]}" patroni "$1.yaml"; }
+sql() { "$postgres/psql" -h 127.0.0.1 -p $((PORT + 2 + $1)) -U postgres -Atc "$2"; }
 members() { patronictl -c 1.yaml list -f tsv; }
 
 patroni --version

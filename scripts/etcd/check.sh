@@ -5,12 +5,14 @@
 #
 #   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
 #   edges        locks, elections, large messages, users at a member that lags, and other rare cases (`make test-plugins`)
-#   etcd         many more random requests get the same answers as from real etcd
+#   etcd         many more random requests get the same answers as from real etcd, and from model.py, which checks more rights
 #   etcdctl      etcdctl works, also with TLS and roles
 #   snapshots    raftd and real etcd start from each other's snapshot files
 #   import-time  a snapshot of MIB (1024) mebibytes, with values of VALUE_BYTES (1024), is imported within a minute
 #   patroni      Patroni switches PostgreSQL over; needs root
 #   kubernetes   the API server of Kubernetes works; then again with TLS, while leaders are killed
+#   move-kubernetes, move-patroni
+#                the guide "Moving from etcd" moves them to raftd and back while they run, with OBJECTS objects (10000); needs root
 #   storage      Kubernetes' own tests of its storage layer pass; their first build takes six minutes of CPU
 #   faults       the guarantees hold while nodes are killed, frozen and cut off, for DURATION seconds (120)
 #   sick         Kubernetes and etcd's Go client go on when one member cannot serve; needs root. FAULTS chooses among
@@ -46,7 +48,7 @@ export -f compare
 export here python
 model=("http://127.0.0.1:$PORT" "grpc://127.0.0.1:$((PORT + 1))")
 
-[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots import-time patroni kubernetes storage faults sick checks
+[ $# -gt 0 ] || set -- model edges etcd etcdctl snapshots import-time patroni kubernetes move-kubernetes move-patroni storage faults sick checks
 for part; do
     echo "== $part"
     case $part in
@@ -59,11 +61,12 @@ for part; do
             get_etcd
             reference=http://127.0.0.1:$((PORT + 2)) peer=http://127.0.0.1:$((PORT + 3))
             start etcd etcd --data-dir "$work/data" --listen-client-urls $reference --advertise-client-urls $reference \
-                --listen-peer-urls $peer --initial-advertise-peer-urls $peer --initial-cluster default=$peer
+                --listen-peer-urls $peer --initial-advertise-peer-urls $peer --initial-cluster default=$peer --bcrypt-cost 4
             await 30 'etcd runs' 'is healthy' etcdctl --endpoints $reference endpoint health
-            cluster bash -c 'compare "$@"' - $reference ${reference/http/grpc} --runs "${RUNS:-40}"
+            cluster bash -c 'compare "$@"' - $reference ${reference/http/grpc} --etcd --runs "${RUNS:-40}"
             kill "${processes[-1]}"
             wait "${processes[-1]}" || true
+            with_model none cluster bash -c 'compare "$@"' - "${model[@]}" --runs "${RUNS:-40}"
             ;;
         etcdctl)
             need openssl openssl
@@ -84,6 +87,7 @@ for part; do
             cluster "$here/check-kubernetes.sh"
             cluster --tls "$here/check-kubernetes.sh" --kill-leaders
             ;;
+        move-kubernetes | move-patroni) "$here/check-move.sh" "${part#move-}" ;;
         storage) "$here/kubernetes-storage/run.sh" "${SYSTEM:-raftd}" ;;
         faults) faults --seconds "${DURATION:-120}" ;;
         sick)
@@ -106,8 +110,10 @@ for part; do
                 with_model "$fault" expect "faults.py with the fault $fault" "${found[$fault]}" faults --model "$PORT" --seconds 3
             done
             expect 'faults.py with stale reads of a real cluster' 'reply is stale' faults --seconds 5 --serializable
-            with_model keep-lease expect 'differ.py with the fault keep-lease' DIFFERENCE \
-                cluster bash -c 'compare "$@"' - "${model[@]}"
+            for fault in keep-lease keep-token first-key one-branch; do
+                with_model $fault expect "differ.py with the fault $fault" DIFFERENCE \
+                    cluster bash -c 'compare "$@"' - "${model[@]}" --runs 20
+            done
             ;;
         fuzz) $python "$here/fuzz.py" --seconds "${DURATION:-120}" ;;
         bursts) $python "$here/bursts.py" && $python "$here/bursts.py" --follower ;;
