@@ -68,7 +68,7 @@ struct SnapshotImport {
             throw StorageError(
                 .refused,
                 "\(path) has data that the store cannot hold, so nothing was changed; change this in etcd, and take a "
-                    + "new snapshot:\n  " + problems.joined(separator: "\n  "))
+                    + "new snapshot: " + problems.joined(separator: " | "))
         }
         let access = machine.access
         let summary =
