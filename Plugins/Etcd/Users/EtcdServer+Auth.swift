@@ -80,15 +80,13 @@ extension EtcdServer {
     }
 
     func grantPermission(_ request: PBGrantPermission, for call: Call) throws {
-        let kind = UInt8(exactly: request.perm.permType.rawValue).flatMap(KeyValuePermission.Kind.init)
-        guard request.hasPerm, let kind else {
+        guard request.hasPerm, let permission = KeyValuePermission(request.perm) else {
             // etcd tells a lack of rights first.
             return batches.read(linearizable: true, for: call) { _ in
                 throw EtcdError.etcd(.invalidArgument, "permission not given")
             }
         }
-        let span = KeySpan(key: request.perm.key.array, rangeEnd: request.perm.rangeEnd.array)
-        try changeAccess(.grantPermission(KeyValuePermission(kind, span), role: request.name), for: call)
+        try changeAccess(.grantPermission(permission, role: request.name), for: call)
     }
 
     func revokePermission(_ request: PBRole, for call: Call) throws {
@@ -132,13 +130,7 @@ extension EtcdServer {
         call.right = .role(request.role)
         readAccess(for: call) { (reply: inout PBPermissionsReply, header, access) in
             reply.header = header
-            reply.perm = try access.role(request.role).permissions.map { permission in
-                PBPermission.with {
-                    $0.permType = PBPermission.Kind(rawValue: Int(permission.kind.rawValue)) ?? .read
-                    $0.key = Data(permission.span.key)
-                    $0.rangeEnd = Data(permission.span.rangeEnd)
-                }
-            }
+            reply.perm = try access.role(request.role).permissions.map { PBPermission($0) }
         }
     }
 
