@@ -76,6 +76,40 @@ def show_comparison():
     table("Watches and failover", ["", "raftd", etcd, "ratio"], rows)
 
 
+def show_costs():
+    describe_host("costs")
+    lines = read("costs")
+    others = [system for system in ("before", "etcd") if any(line["system"] == system for line in lines)]
+
+    def runs(system, load): return [line for line in lines if (line["system"], line["load"]) == (system, load)]
+    def middle(key, *run): return median(line[key] for line in runs(*run))
+    def threads(line, prefix): return [cost for key, cost in line.items() if re.match(rf"thread \d+ {prefix}", key)]
+
+    rows = []
+    for name, load, key in (("CPU time of a put in µs", "puts", "cpu_us"), ("CPU time of a read in µs", "reads", "cpu_us"),
+                            ("puts/s", "puts", "ops_s"), ("reads/s", "reads", "ops_s"),
+                            ("puts/s with etcd's Go client", "go", "ops_s"), ("Kubernetes: updates/s", "kubernetes", "ops_s"),
+                            ("Kubernetes: CPU time of an update in µs", "kubernetes", "cpu_us"),
+                            ("Kubernetes: ms until the watchers have caught up", "kubernetes", "lag_ms")):
+        ours, *theirs = (middle(key, system, load) for system in ("raftd", *others))
+        rows.append([name, number(ours), *(cell for other in theirs for cell in (number(other), f"{ours / other:.2f}" if other else ""))])
+    table("Calls", ["1,024 clients", "raftd", *(cell for other in others for cell in (other, "ratio"))], rows)
+
+    # NIO only numbers its groups of threads. The gateway's is the last one.
+    four = runs("four threads", "spread")
+    gateway = max(found[0] for key in four[0] if (found := re.search(r"NIO-ELT-\d+-", key)))
+    kinds = {"gateway": gateway, "Raft and the state machine": f"(?!{gateway})NIO-ELT", "storage and all others": "(?!NIO-ELT)"}
+    table("Threads of the leader", ["CPU time in µs", *kinds], [
+        [name + ", before" * (system == "before"),
+         *(number(median(sum(threads(line, prefix)) for line in runs(system, load))) for prefix in kinds.values())]
+        for name, load in (("a put", "puts"), ("a read", "reads"), ("an update of Kubernetes", "kubernetes"))
+        for system in ("raftd", "before") if runs(system, load)])
+    share = median(max(threads(line, gateway)) / sum(threads(line, gateway)) for line in four)
+    cost = middle("cpu_us", "four threads", "spread") / middle("cpu_us", "raftd", "spread")
+    text.append(f"With four threads and 16 connections, the busiest does {share:.2f} of the gateway's work, and a read takes "
+                f"{cost:.2f} times the CPU time.\n")
+
+
 def draw(name, lines, *options):
     """Draws results into the file performance-NAME beside the page, if there is a page."""
     if page:
@@ -184,6 +218,7 @@ def show_measurements():
 
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
 parts = [part for part in (("comparison", "comparison.json", show_comparison),
+                           ("costs", "costs.json", show_costs),
                            ("measurements", "measurements.txt", show_measurements),
                            ("large", "large.json", show_large),
                            ("growth", "growth.json", show_growth)) if (results / part[1]).exists()]

@@ -71,6 +71,28 @@ def turn(system, options):
                 cluster.kill(next(node for node, process in cluster.processes.items() if process.poll() is not None))
 
 
+def measure_costs(options):
+    """Yields the results of 1,024 clients for this raftd, also with four threads, for an earlier one, and for etcd."""
+    loads = {"puts": ["writes", "-bare", 8], "reads": ["reads", "-bare", 8], "spread": ["reads", "-bare", 16],
+             "go": ["writes"], "kubernetes": ["kubernetes"]}
+    common = [load for load in loads if load != "spread"]
+    turns = [("raftd", 1, loads), ("four threads", 4, ["spread"]), ("etcd", None, common)]
+    if options.before:
+        turns.insert(0, ("before", None, common))
+    for number in range(options.rounds):
+        for name, threads, chosen in turns[::-1] if number % 2 else turns:
+            print(time.strftime("%H:%M:%S"), f" round {number + 1} of {options.rounds}, {name}", file=sys.stderr)
+            cluster = EtcdCluster("etcd" if name == "etcd" else "raftd")
+            cluster.threads = threads
+            if name == "before":
+                cluster.programs = options.before.resolve()
+            with cluster:
+                go(cluster, "fill", 1, 0)
+                for load in chosen:
+                    workload, *flags = loads[load]
+                    yield {"system": name, "load": load} | go(cluster, workload, 1024, options.seconds, *flags)
+
+
 def enable_authentication(cluster):
     call = JSONClient(cluster.addresses[0]).call
     call("RoleAdd", {"name": "app"})
@@ -111,6 +133,9 @@ def main():
     parser.add_argument("--clients", type=int, nargs="+", default=[1, 4, 16, 64, 256, 1024])
     parser.add_argument("--authentication", action="store_true",
                         help="only print what authentication and a flood of logins cost raftd; takes 2 minutes")
+    parser.add_argument("--costs", action="store_true",
+                        help="instead measure and print the cost of calls, of each thread, and Kubernetes' load, into costs.json")
+    parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with --costs: also measure this earlier raftd")
     options = parser.parse_args()
     options.directory.mkdir(parents=True, exist_ok=True)
     tempfile.tempdir = str(options.directory.resolve())
@@ -120,9 +145,14 @@ def main():
     if options.authentication:
         return measure_authentication(options)
     commit = subprocess.run(["git", "-C", ROOT, "rev-parse", "--short", "HEAD"], capture_output=True, text=True).stdout
-    (options.directory / "comparison.txt").write_text(
+    (options.directory / ("costs.txt" if options.costs else "comparison.txt")).write_text(
         f"Measured on {datetime.date.today()}, commit {commit.strip() or 'unknown'}: medians of {options.rounds} runs of "
         f"{options.seconds:g} s. The host has {len(os.sched_getaffinity(0))} cores, and {file_system} on its disk.\n")
+    if options.costs:
+        with open(options.directory / "costs.json", "w") as results:
+            for row in measure_costs(options):
+                print(json.dumps(row), file=results, flush=True)
+        return print(output(ROOT / "scripts/show-performance.py", options.directory))
     with open(options.directory / "comparison.json", "w") as results:
         for number in range(options.rounds):
             for system in ("etcd", "raftd") if number % 2 else ("raftd", "etcd"):
