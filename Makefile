@@ -55,9 +55,10 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
-.PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address fuzz generate sim model \
-	large raft-check release-check check-static check-traits check-metrics check-servers check-etcd check-packaging \
-	check-page check-sqlite check-macos test-system trace-levels trace-cost budget bench lint docs release static install deb deps
+.PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address sanitize-gateway \
+	fuzz generate sim model large raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
+	check-packaging check-page check-sqlite check-macos test-system trace-levels trace-cost budget bench lint \
+	docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -179,7 +180,13 @@ raft-check: switches ## More tests: build the simulator and the model checker
 # What must pass before a release, and need not run for each change. Each part also runs alone.
 release-check: ## Before a release: run sanitize-address, deb, docs and all of this group, as root
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-macos
+	check-packaging check-page check-sqlite check-macos sanitize-gateway
+
+# Continues in the folder of `make sanitize-thread`. RaftFilesTests links the code that tells the sanitizer about Mutex.
+sanitize-gateway: deps ## Before a release: look for data races between the threads of the gateway for etcd's API
+	@SWIFT_RAFT_ONLY="RaftEtcdTests RaftFilesTests" $(SWIFT) build --product swift-raftPackageTests --sanitize thread \
+		-Xswiftc -DSANITIZED $(QUICK) --traits default,TestBuild,Etcd --scratch-path .build-thread
+	@scripts/run-tests.sh .build-thread/debug '^RaftEtcdTests.Etcd(Socket|Thread)Tests'
 
 # Checks that the programs to install have TLS and etcd's API, need no Swift toolchain, hold their SQLite, and work.
 check-static: static ## Before a release: the programs to install

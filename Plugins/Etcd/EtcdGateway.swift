@@ -9,7 +9,7 @@ import Synchronization
 
 /// The gateway that speaks etcd's API.
 ///
-/// All its state is in an ``EtcdServer`` on the event loop of the connections, so a call needs no lock and no task.
+/// Each event loop has an ``EtcdServer`` with the state of its connections, so a call needs no lock and no task.
 final class EtcdGateway: Gateway {
     struct Options: Sendable {
         var maximumRequestBytes = 3 << 19
@@ -29,12 +29,14 @@ final class EtcdGateway: Gateway {
 
     private let node: any RaftNode<KeyValueMachine>
     private let options: Options
-    /// A server for each event loop. A daemon gives a gateway one.
+    private let totals: Totals
+    /// A server for each event loop that has had a connection.
     private let servers = Mutex<[NIOLoopBound<EtcdServer>]>([])
 
     init(_ node: any RaftNode<KeyValueMachine>, _ options: Options = Options()) {
         self.node = node
         self.options = options
+        totals = Totals(options.limits)
     }
 
     var applicationProtocols: [String] { ["h2", "http/1.1"] }
@@ -58,7 +60,8 @@ final class EtcdGateway: Gateway {
         let loop = channel.eventLoop
         let server = servers.withLock { servers in
             if let known = servers.first(where: { $0.eventLoop === loop }) { return known }
-            servers.append(NIOLoopBound(EtcdServer(node, options, on: loop, meter: client.meter), eventLoop: loop))
+            let server = EtcdServer(node, options, totals: totals, on: loop, meter: client.meter)
+            servers.append(NIOLoopBound(server, eventLoop: loop))
             return servers[servers.count - 1]
         }
         let connection = try server.value.accept(channel, as: client.role, usesTLS: client.hasCertificate)

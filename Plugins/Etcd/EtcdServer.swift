@@ -4,7 +4,7 @@ import RaftCore
 import RaftDaemon
 import RaftKeyValue
 
-/// The state of the gateway on its event loop: the connections, and what they share.
+/// The state of the gateway on one event loop: the connections, and what they share.
 ///
 /// The files in `Services` and `Users` extend it with the calls. They keep no state here.
 final class EtcdServer {
@@ -15,30 +15,28 @@ final class EtcdServer {
     let renewals: RenewalMonitor
     let worker: Worker
     let watches: WatchHub
-
-    /// The sums over all connections.
-    var openCalls = 0
+    let totals: Totals
     var snapshots = SnapshotStream.Shared()
-    var requestBytes = RequestBytes()
-    private(set) var unsentBytes = 0
 
     private var connections: [ObjectIdentifier: Connection] = [:]
     /// The connections that have something to write at the end of this turn of the event loop.
     private var changed: [Connection] = []
     private var isTicking = false
+    private var isWaitingForRoom = false
     /// The counters of the methods that were called, by their raw values.
     private var counters = [GatewayMeter.Method?](repeating: nil, count: Method.allCases.count)
 
     init(
-        _ node: any RaftNode<KeyValueMachine>, _ options: EtcdGateway.Options, on loop: any EventLoop,
+        _ node: any RaftNode<KeyValueMachine>, _ options: EtcdGateway.Options, totals: Totals, on loop: any EventLoop,
         meter: GatewayMeter = GatewayMeter()
     ) {
         self.options = options
+        self.totals = totals
         self.loop = loop
         self.node = LoopNode(node, on: loop, meter: meter)
-        batches = Batches(self.node, options.limits)
+        batches = Batches(self.node, options.limits, weight: totals.commandWeight)
         renewals = RenewalMonitor(self.node, appliedIndexOfOthers: options.appliedIndexOfOthers)
-        worker = Worker(self.node)
+        worker = Worker(self.node, slots: totals.workers)
         watches = WatchHub(self.node, options.limits)
         self.node.followLeadership { [batches] in batches.repeatNow() }
     }
@@ -69,12 +67,15 @@ final class EtcdServer {
         }
     }
 
-    var hasRoom: Bool { unsentBytes < options.limits.unsentBytes }
-
-    func addUnsent(_ bytes: Int) {
-        let hadRoom = hasRoom
-        unsentBytes += bytes
-        if hasRoom, !hadRoom { for connection in connections.values { connection.resumeAll() } }
+    /// Whether the unsent replies of all threads are below their limit. If not, all calls are resumed once they are.
+    var hasRoom: Bool {
+        if totals.unsentBytes.hasRoom { return true }
+        guard !exchange(&isWaitingForRoom, with: true) else { return false }
+        totals.unsentBytes.waitForRoom(on: loop) { [self] in
+            isWaitingForRoom = false
+            for connection in connections.values { connection.resumeAll() }
+        }
+        return false
     }
 
     /// One timer checks all timeouts, so that a call needs none of its own.
@@ -105,7 +106,7 @@ final class EtcdServer {
         // A call takes about this much memory.
         let limit = Limits.share(
             of: options.limits.calls, holding: 2048 * (call.connection.calls.count - 1), adding: 0)
-        guard openCalls <= limit else { throw EtcdError.tooManyRequests }
+        guard totals.calls.used <= limit else { throw EtcdError.tooManyRequests }
         try call.require(call.method.role)
         if node.isKnown, call.lacksLeader { throw EtcdError.noLeader }
         switch call.method {

@@ -52,7 +52,7 @@ struct Limits: Sendable {
 }
 
 /// The memory of waiting requests. Commands and reads are counted apart, so that neither keeps the other out.
-struct RequestBytes: Equatable {
+struct RequestBytes {
     enum Kind { case commands, reads }
 
     var commands = 0

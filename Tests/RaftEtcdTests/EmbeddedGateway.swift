@@ -15,15 +15,27 @@ import Testing
 final class EmbeddedGateway {
     let cluster = TestCluster(KeyValueMachine())
     let loop = EmbeddedEventLoop()
-    let server: EtcdServer
+    /// The server that gets new clients.
+    var server: EtcdServer { servers[servers.count - 1] }
     /// Whether new clients find the gateway closed.
     var isClosed = false
+    private let options: EtcdGateway.Options
+    private let totals: Totals
+    private var servers: [EtcdServer] = []
     private var clients: [Client] = []
     /// The work that the worker has begun, until ``work()`` does it.
     private var offloaded: [() -> Void] = []
 
     private init(_ options: EtcdGateway.Options) {
-        server = EtcdServer(cluster, options, on: loop, meter: GatewayMeter(tracer: options.tracer))
+        self.options = options
+        totals = Totals(options.limits)
+        addThread()
+    }
+
+    /// Gives later clients another server, as if they were on another thread.
+    func addThread() {
+        let meter = GatewayMeter(tracer: options.tracer)
+        servers.append(EtcdServer(cluster, options, totals: totals, on: loop, meter: meter))
         server.worker.offload = { [unowned self] in offloaded.append($0) }
         server.snapshots.offload = server.worker.offload
     }
@@ -40,13 +52,13 @@ final class EmbeddedGateway {
         defer {
             for client in gateway.clients { client.disconnect() }
             gateway.work()
-            gateway.server.stop()
+            for server in gateway.servers { server.stop() }
             gateway.advance(by: .seconds(10))
-            let server = gateway.server
+            let totals = gateway.totals
             let held = [
-                server.openCalls, server.requestBytes.commands, server.requestBytes.reads, server.unsentBytes,
-                server.watches.bytes, server.batches.window.weight, server.snapshots.count,
-            ]
+                totals.calls, totals.commandBytes, totals.readBytes, totals.unsentBytes, totals.watchBytes,
+                totals.commandWeight, totals.workers, totals.snapshots,
+            ].map(\.used)
             #expect(held.allSatisfy { $0 == 0 }, "\(held)")
         }
         try body(gateway, try gateway.connect())

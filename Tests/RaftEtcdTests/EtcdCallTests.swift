@@ -132,7 +132,7 @@ struct EtcdCallTests {
             #expect(streams.map(\.failure) == [nil, .tooManyRequests])
             try gateway.connect().put("a")
             gateway.advance(by: .seconds(31))
-            #expect(streams[0].failure?.code == .deadlineExceeded && gateway.server.openCalls == 0)
+            #expect(streams[0].failure?.code == .deadlineExceeded && gateway.server.totals.calls.used == 0)
             #expect(client.socket.isActive && !silent.socket.isActive)
         }
     }
@@ -170,7 +170,7 @@ struct EtcdCallTests {
             let range = PBRange.with { $0.key = data("a") }
             for _ in 0..<10 { try client.open("KV/Range", range, headers: ["grpc-timeout": "100m"]).reads = false }
             #expect(try other.call("KV/Range", range, as: PBRangeReply.self).count == 1)
-            #expect(gateway.server.unsentBytes < 500_000)
+            #expect(gateway.server.totals.unsentBytes.used < 500_000)
             gateway.advance(by: .seconds(32))
             #expect(!client.socket.isActive && other.socket.isActive)
         }

@@ -47,7 +47,7 @@ struct EtcdGreedyClientTests {
             for stream in burst { stream.reads = false }
             gateway.advance(by: .seconds(8))
             let applied = try Int(revision(of: "greedy", in: gateway)) - 2
-            #expect(applied < 20 && gateway.server.unsentBytes < 20 * large.count)
+            #expect(applied < 20 && gateway.server.totals.unsentBytes.used < 20 * large.count)
             #expect(burst.count { $0.failure == .tooManyRequests } == 100 - applied)
             try other.call("KV/Txn", expensive("other"))
         }
@@ -62,7 +62,7 @@ struct EtcdGreedyClientTests {
             client.disconnect()
             gateway.cluster.failure = nil
             gateway.advance(by: .seconds(1))
-            #expect(gateway.cluster.machine.revision == 1 && gateway.server.requestBytes == RequestBytes())
+            #expect(gateway.cluster.machine.revision == 1 && gateway.server.totals.commandBytes.used == 0)
         }
     }
 
@@ -73,7 +73,7 @@ struct EtcdGreedyClientTests {
             let get = PBOperation.with { $0.requestRange.key = data("a") }
             _ = try client.open("KV/Txn", PBTxn.with { $0.success = Array(repeating: get, count: 100) })
             gateway.settle()
-            #expect(gateway.server.requestBytes.reads > 100 * MemoryLayout<KeyValueOperation>.stride)
+            #expect(gateway.server.totals.readBytes.used > 100 * MemoryLayout<KeyValueOperation>.stride)
         }
     }
 

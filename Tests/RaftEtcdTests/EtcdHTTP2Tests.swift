@@ -42,7 +42,7 @@ struct EtcdHTTP2Tests {
             for _ in 0..<4096 { client.write(Frame(.reset, on: try client.open("KV/Put").id, number: 8)) }
             for _ in 0..<4096 { _ = try client.open("KV/Put") }
             gateway.settle()
-            #expect(gateway.server.openCalls == 4096 && !client.hasGoAway)
+            #expect(gateway.server.totals.calls.used == 4096 && !client.hasGoAway)
             _ = try client.open("KV/Put")
             gateway.settle()
             #expect(client.hasGoAway && !client.socket.isActive)
@@ -67,7 +67,7 @@ struct EtcdHTTP2Tests {
             client.write(Frame(.continuation, on: 1), times: count - 1)
             client.write(Frame(.continuation, flags: Frame.endOfHeaders, on: 1, Frame(headers: putHeaders, on: 1).body))
             gateway.settle()
-            #expect(client.socket.isActive == (count == 5) && gateway.server.openCalls == (count == 5 ? 1 : 0))
+            #expect(client.socket.isActive == (count == 5) && gateway.server.totals.calls.used == (count == 5 ? 1 : 0))
         }
     }
 
@@ -106,10 +106,10 @@ struct EtcdHTTP2Tests {
             let short = try client.open("KV/Put", PBPut("b"))
             gateway.settle()
             cancelled.cancel()
-            #expect((60_000..<61_000).contains(gateway.server.unsentBytes) && !short.hasEnded)
+            #expect((60_000..<61_000).contains(gateway.server.totals.unsentBytes.used) && !short.hasEnded)
             client.socket.isWritable = true
             client.socket.pipeline.fireChannelWritabilityChanged()
-            #expect(try long.replies(as: PBRangeReply.self).count == 1 && gateway.server.unsentBytes == 0)
+            #expect(try long.replies(as: PBRangeReply.self).count == 1 && gateway.server.totals.unsentBytes.used == 0)
             #expect(client.frames.suffix(2).map(\.stream) == [short.id, long.id])
         }
     }
@@ -169,7 +169,7 @@ struct EtcdHTTP2Tests {
             #expect(stream.failure?.code == .unimplemented)
             #expect(client.frames.dropLast().last?.headers[":status"] == "200")
             #expect(client.frames.last?.kind == .reset && client.frames.last?.numbers == [0])
-            #expect(gateway.server.openCalls == 0)
+            #expect(gateway.server.totals.calls.used == 0)
         }
     }
 

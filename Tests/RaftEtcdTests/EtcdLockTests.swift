@@ -90,7 +90,7 @@ struct EtcdLockTests {
             let calls = try ["Election/Leader", "Election/Observe", "Lock/Lock"].map {
                 try client.open($0, candidate(0))
             }
-            #expect(try calls[0].replies(as: PBLeaderReply.self).isEmpty && gateway.server.watches.bytes == 0)
+            #expect(try calls[0].replies(as: PBLeaderReply.self).isEmpty && gateway.server.totals.watchBytes.used == 0)
             for value in ["two", "three"] { try client.put("name/leader", value) }
             let others = PBDelete.with {
                 $0.key = data("name/l")

@@ -231,7 +231,7 @@ struct EtcdSnapshotTests {
             #expect(try client.open("Maintenance/Snapshot", PBEmpty()).failure == .tooManyRequests)
             gateway.advance(by: .seconds(32))
             let next = try gateway.connect().open("Maintenance/Snapshot", PBEmpty())
-            #expect(next.failure == nil && gateway.server.snapshots.count == 1)
+            #expect(next.failure == nil && gateway.server.totals.snapshots.used == 1)
             next.cancel()
         }
     }

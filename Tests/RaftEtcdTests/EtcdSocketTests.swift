@@ -103,6 +103,45 @@ struct EtcdSocketTests {
         #expect(cluster.machine.count == 0)
     }
 
+    @Test(
+        "Clients on four threads hold a lock or an office one at a time, and pass it on when their lease ends",
+        arguments: ["lock/lock", "election/campaign"])
+    func threads(path: String) async throws {
+        let cluster = TestCluster(KeyValueMachine())
+        var options = EtcdGateway.Options()
+        // Each candidate fills the window, so that the threads wait for each other.
+        options.limits.commandWeight = 1 << 20
+        options.limits.timeout = .minutes(1)
+        let port = try await freePort()
+        let server = try GatewayServer(EtcdGateway(cluster, options), listeningOn: "tcp:127.0.0.1:\(port)")
+        try await server.listen()
+        let running = Task { try await server.run() }
+        defer { running.cancel() }
+
+        // Each request has a new connection, and so goes to the next thread.
+        @Sendable func addMark(lease: Int64) async throws {
+            let grant = PBGrant.with {
+                $0.id = lease
+                $0.ttl = 600
+            }
+            let candidate = PBCandidate.with {
+                $0.name = data("name")
+                $0.lease = lease
+            }
+            _ = try await Self.post("lease/grant", grant, port: port)
+            _ = try await Self.post(path, candidate, port: port)
+            let read = try await Self.post("kv/range", PBRange.with { $0.key = data("marks") }, port: port)
+            let count = try PBRangeReply(jsonString: read).kvs.first?.value.count ?? 0
+            _ = try await Self.post("kv/put", PBPut("marks", String(repeating: "x", count: count + 1)), port: port)
+            _ = try await Self.post("lease/revoke", PBLease.with { $0.id = lease }, port: port)
+        }
+        try await withThrowingDiscardingTaskGroup { group in
+            for lease: Int64 in 1...24 { group.addTask { try await addMark(lease: lease) } }
+        }
+        #expect(try cluster.machine.range(RangeRequest(.all)).items.map(\.value.count) == [24])
+        #expect(server.callCounts == (5 * 24, 0))
+    }
+
     @Test("The gateway publishes its addresses without a revision, and removes those of former members")
     func addresses() async throws {
         let cluster = TestCluster(KeyValueMachine())

@@ -57,7 +57,7 @@ struct EtcdTLSTests {
                 node: { id: 1 }
                 storage: { module: memory }
                 members: ["1=unix:member.sock"]
-                gateways: { etcd: { listen: ["tcp:127.0.0.1:\(port)"], roles: { client-named: write } } }
+                gateways: { etcd: { listen: ["tcp:127.0.0.1:\(port)"], threads: 4, roles: { client-named: write } } }
                 tls: { certificate: tls/member-1.pem, key: tls/member-1.key, authorities: tls/authorities.pem }
                 """, path: directory.path + "/node.yaml", settings: [], registry: registry)
         let node = try await DaemonNode.start(configuration: configuration, registry: registry, tracer: .silent)

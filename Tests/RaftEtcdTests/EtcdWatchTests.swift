@@ -40,7 +40,7 @@ struct EtcdWatchTests {
             for _ in 2...21 { try client.put("a", large) }
             try slow.send(progress)
             #expect(revisions(try fast.replies()) == Array(2...21))
-            #expect(gateway.server.unsentBytes < 3 * large.count)
+            #expect(gateway.server.totals.unsentBytes.used < 3 * large.count)
             slow.reads = true
             let replies = try slow.replies()
             #expect(revisions(replies) == Array(2...21))

@@ -3,7 +3,8 @@
 
 The command gets these variables: ENDPOINTS, the URLs of all gateways with commas; FOLLOWER, the one of a member that
 does not lead; and with --tls CERTIFICATES, a directory from make-certificates.sh. It can call `cluster.py --kill-leader`.
-BINARIES is the directory of raftd; by default .build/static/release.
+BINARIES is the directory of raftd; by default .build/static/release. Each gateway has four threads, or THREADS; an
+empty value leaves the number to raftd.
 """
 import argparse, contextlib, os, pathlib, shutil, socket, ssl, subprocess, sys, time
 from api import JSONClient, Refused
@@ -16,10 +17,10 @@ NODES = range(3)
 
 
 class EtcdCluster(Cluster):
-    """Three processes of raftd or of etcd, with default settings. Their numbers are 0 to 2."""
+    """Three processes of raftd or of etcd. Their numbers are 0 to 2."""
 
-    def __init__(self, system=SYSTEM, tls=False, partitions=False):
-        self.system, self.tls = system, None
+    def __init__(self, system=SYSTEM, tls=False, partitions=False, threads=4):
+        self.system, self.tls, self.threads = system, None, os.environ.get("THREADS", threads)
         self.token = None  # Root's, while authentication is on.
         self.program = shutil.which(binaries() / "raftd" if system == "raftd" else "etcd")
         if not self.program:
@@ -61,6 +62,8 @@ class EtcdCluster(Cluster):
             "bootstrap": True,
             "gateways": {"etcd": {"listen": [f"tcp:{self.addresses[node]}"]}},
         }
+        if self.threads:
+            settings["gateways"]["etcd"]["threads"] = int(self.threads)
         if self.tls:
             files = f"{self.certificates}/member-{node + 1}"
             settings["tls"] = {"certificate": f"{files}.pem", "key": f"{files}.key",

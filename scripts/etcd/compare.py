@@ -59,7 +59,7 @@ def h2load(cluster, workload, clients, seconds):
 
 def turn(system, options):
     """Yields one result for each row."""
-    with EtcdCluster(system) as cluster:
+    with EtcdCluster(system, threads=None) as cluster:
         version = re.search(r"\d+\.\d+\.\d+", output(cluster.program, "--version"))[0]
         go(cluster, "fill", 1, 0)
         rows = [(go, workload, count) for workload in H2LOAD for count in options.clients]

@@ -4,7 +4,7 @@ import RaftCore
 import RaftDaemon
 import RaftKeyValue
 
-/// Gathers the requests of all connections in one turn of the event loop, and passes them to the node together.
+/// Gathers the requests of one turn of an event loop, from all its connections, and passes them to the node together.
 ///
 /// The commands become one batch, the keep-alives of each caller one command in it, and the reads share one copy of
 /// the state machine. A request that is rejected for lack of a leader is repeated, because etcd's clients do not repeat
@@ -29,8 +29,8 @@ final class Batches {
     /// The time after which a request is repeated, unless a leader is found before.
     private static var pause: TimeAmount { .milliseconds(20) }
 
-    let window: CommandWindow
     let callers: Callers
+    private let window: CommandWindow
     private let node: LoopNode
     private let limits: Limits
     private var commands: [KeyValueCommand] = []
@@ -46,10 +46,10 @@ final class Batches {
     private var applied = FairQueue<ObjectIdentifier?, (request: Request<KeyValueOutput>, output: KeyValueOutput)>()
     private var isScheduled = false
 
-    init(_ node: LoopNode, _ limits: Limits) {
+    init(_ node: LoopNode, _ limits: Limits, weight: SharedLimit) {
         self.node = node
         self.limits = limits
-        window = CommandWindow(on: node.loop, limits)
+        window = CommandWindow(on: node.loop, total: weight)
         callers = Callers(node)
     }
 

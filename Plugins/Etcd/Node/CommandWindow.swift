@@ -34,25 +34,24 @@ final class CommandWindow {
         let start: (_ isAdmitted: Bool) -> Void
     }
 
-    /// The weight of the commands at the node.
-    private(set) var weight = 0
-
     private let loop: any EventLoop
-    private let limit: Int
+    /// The weight of the commands at the node, from all threads. Each thread may exceed its limit by one command.
+    private let total: SharedLimit
     private var weights: [ObjectIdentifier: Int] = [:]
     private var waiting = FairQueue<ObjectIdentifier, Command>()
     private var isCheckPlanned = false
+    private var isWaitingForRoom = false
 
-    init(on loop: any EventLoop, _ limits: Limits) {
+    init(on loop: any EventLoop, total: SharedLimit) {
         self.loop = loop
-        limit = limits.commandWeight
+        self.total = total
     }
 
     /// Calls `start` once: with true when the command may go to the node, or with false if it never will.
     func enter(_ cost: Cost, for call: Call, until deadline: NIODeadline, start: @escaping (Bool) -> Void) {
         let command = Command(call: call, cost: cost, deadline: deadline, start: start)
         let client = ObjectIdentifier(call.connection)
-        if weight < limit, !waiting.contains(client), fits(command) { return admit(command) }
+        if !waiting.contains(client), fits(command), findRoom() { return admit(command) }
         waiting.append(command, for: client)
         planCheck()
     }
@@ -66,7 +65,7 @@ final class CommandWindow {
     /// Returns whether the command's connection has room. It leaves a quarter of the window to the others.
     private func fits(_ command: Command) -> Bool {
         let connection = command.call.connection
-        return weights[ObjectIdentifier(connection), default: 0] < limit - limit / 4
+        return weights[ObjectIdentifier(connection), default: 0] < total.limit - total.limit / 4
             && (!command.cost.returnsItems || connection.hasRoom)
     }
 
@@ -81,13 +80,34 @@ final class CommandWindow {
         let client = ObjectIdentifier(call.connection)
         let sum = weights[client, default: 0] + added
         weights[client] = sum == 0 ? nil : sum
-        weight += added
+        total.add(added)
     }
 
-    private func admitWaiting() {
-        while weight < limit, let command = waiting.popFirst(where: fits) {
-            if isOver(command) { command.start(false) } else { admit(command) }
+    /// Returns whether the window has room. If not, the waiting commands go on when any thread has made some.
+    private func findRoom() -> Bool {
+        guard !isWaitingForRoom else { return false }
+        if total.hasRoom { return true }
+        isWaitingForRoom = true
+        total.waitForRoom(on: loop) { [self] in
+            isWaitingForRoom = false
+            // One goes in any case. Otherwise the thread that makes room could always fill it first.
+            if admitNext() { admitWaiting() }
         }
+        return false
+    }
+
+    private func admitWaiting() { while !waiting.isEmpty, findRoom(), admitNext() {} }
+
+    /// Admits the command whose turn it is, or returns false if none fits.
+    private func admitNext() -> Bool {
+        while let command = waiting.popFirst(where: fits) {
+            guard isOver(command) else {
+                admit(command)
+                return true
+            }
+            command.start(false)
+        }
+        return false
     }
 
     /// Drops the commands of calls that have ended, and notices room for replies.

@@ -5,8 +5,8 @@ import RaftCore
 import RaftKeyValue
 import SwiftProtobuf
 
-/// Makes large replies on another thread, so that they delay no other call. One at a time, which bounds their
-/// memory, and connections take turns.
+/// Makes large replies on another thread, so that they delay no other call. The workers of all event loops
+/// make one at a time, which bounds their memory. Workers take turns, and so do the connections of each.
 ///
 /// A job gets the node's state when its turn comes, which is at least as fresh as the one that its call has seen. A
 /// copy for each waiting job would keep old values in memory.
@@ -27,13 +27,15 @@ final class Worker {
     var offload: (@escaping @Sendable () -> Void) -> Void
 
     private let node: LoopNode
+    private let slots: SharedLimit
     private var jobs = FairQueue<ObjectIdentifier, Job>()
     private var isBusy = false
 
-    init(_ node: LoopNode) {
+    init(_ node: LoopNode, slots: SharedLimit) {
         let queue = DispatchQueue(label: "etcd-worker")
         offload = { queue.async(execute: $0) }
         self.node = node
+        self.slots = slots
     }
 
     /// Ends a call with the result of `work`.
@@ -67,7 +69,7 @@ final class Worker {
                 } else {
                     do { if !call.hasEnded { try then(try result.get()) } } catch { call.fail(error) }
                 }
-                becomeIdle()
+                endJob()
             }
         }
         let job = Job(call: call, bytes: bytes, needsRoom: needsRoom, start: start)
@@ -76,18 +78,21 @@ final class Worker {
     }
 
     private func startNext() {
-        guard !isBusy else { return }
+        guard !jobs.isEmpty, !exchange(&isBusy, with: true) else { return }
+        slots.waitForRoom(on: node.loop, adding: 1) { [self] in useSlot() }
+    }
+
+    private func useSlot() {
         while let job = jobs.popFirst(where: { $0.call.hasEnded || $0.isReady }) {
             job.call.connection.release(job.bytes, for: .reads)
             if !job.call.hasEnded { return start(job) }
         }
-        guard !jobs.isEmpty else { return }
-        isBusy = true
+        slots.add(-1)
+        guard !jobs.isEmpty else { return becomeIdle() }
         node.loop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [self] in becomeIdle() }
     }
 
     private func start(_ job: Job) {
-        isBusy = true
         // A short list must not wait until other clients have read their long ones.
         let server = job.call.connection.server
         let bytes = server.options.limits.replyBytes
@@ -99,9 +104,14 @@ final class Worker {
                 job.start(machine, room)
             } catch {
                 job.call.fail(error)
-                becomeIdle()
+                endJob()
             }
         }
+    }
+
+    private func endJob() {
+        slots.add(-1)
+        becomeIdle()
     }
 
     private func becomeIdle() {

@@ -163,6 +163,8 @@ extension EtcdServer {
             }
         }
         if needsLeader, call.connection.servesOnlyPages { return show(EtcdError.cannotServe.message) }
+        // The first call of a thread comes before that thread knows whether there is a leader.
+        guard node.isKnown else { return node.whenKnown { [self] in showPage(for: call) } }
         // A probe wants its answer now, and not after the next election.
         if needsLeader, !node.hasLeader { return show("RAFT NO LEADER") }
         batches.copyState(linearizable: needsLeader, for: call) { machine in

@@ -36,8 +36,7 @@ final class SnapshotStream: CallHandler {
         // A cluster that has lost its quorum needs a backup most.
         let hasLostLeader = server.node.hasLostLeader(at: server.loop.now)
         server.batches.read(linearizable: !hasLostLeader, for: call) { [self] machine in
-            guard server.snapshots.count < server.options.limits.snapshots else { throw EtcdError.tooManyRequests }
-            server.snapshots.count += 1
+            guard server.totals.snapshots.reserve(1) else { throw EtcdError.tooManyRequests }
             header = server.node.header.at(machine.revision)
             makePiece { try BoltWriter(buckets: SnapshotExport.buckets(of: machine)) }
         }
@@ -59,7 +58,7 @@ final class SnapshotStream: CallHandler {
                 waiting = (piece[...], writer, server.loop.now)
                 return resumeReplies()
             }
-            server.snapshots.count -= 1
+            server.totals.snapshots.add(-1)
             if case .failure(let error) = result { call.fail(error) } else { call.finish() }
         }
     }
@@ -87,6 +86,6 @@ final class SnapshotStream: CallHandler {
         call.fail(EtcdError(.deadlineExceeded, "the client has stopped reading the snapshot"))
     }
 
-    func callEnded() { if waiting.take() != nil { server.snapshots.count -= 1 } }
+    func callEnded() { if waiting.take() != nil { server.totals.snapshots.add(-1) } }
 }
 #endif

@@ -68,6 +68,7 @@ final class WatchGroup {
     private var queue: ArraySlice<Watcher> = []
     private var queuedCount = 0
     private var limits: Limits { call.connection.server.options.limits }
+    private var totalBytes: SharedLimit { call.connection.server.totals.watchBytes }
 
     init(of call: Call, in hub: WatchHub) {
         self.call = call
@@ -96,8 +97,7 @@ final class WatchGroup {
     func add(_ watcher: Watcher) throws(EtcdError) {
         guard receiver != nil else { return }
         let held = call.connection.watchBytes
-        let share = Limits.share(of: limits.watchBytes, holding: held, adding: watcher.bytes)
-        guard held + watcher.bytes <= limits.watchBytesOfConnection, hub.bytes + watcher.bytes <= share
+        guard held + watcher.bytes <= limits.watchBytesOfConnection, totalBytes.reserve(watcher.bytes, holding: held)
         else { throw .tooManyRequests }
         watchers[ObjectIdentifier(watcher)] = watcher
         call.connection.watchBytes += watcher.bytes
@@ -107,6 +107,7 @@ final class WatchGroup {
     func remove(_ watcher: Watcher) {
         guard watchers.removeValue(forKey: ObjectIdentifier(watcher)) != nil else { return }
         call.connection.watchBytes -= watcher.bytes
+        totalBytes.add(-watcher.bytes)
         hub.remove(watcher)
         if exchange(&watcher.isQueued, with: false) { queuedCount -= 1 }
         if queue.count > 2 * queuedCount { queue = queue.filter(\.isQueued)[...] }

@@ -5,9 +5,9 @@ import RaftDaemon
 import RaftKeyValue
 import Synchronization
 
-/// Follows the node for all watchers of the gateway.
+/// Follows the node for all watchers of one event loop.
 ///
-/// After each batch of commands, the node's thread looks up the changed keys in the gateway's ``Watchers``. Only if
+/// After each batch of commands, the node's thread looks up the changed keys in the hub's ``Watchers``. Only if
 /// one is concerned does it wake the event loop, with a copy of the store. So idle watchers cost a put no change of
 /// threads, and no copy. Everything else happens on the event loop.
 final class WatchHub {
@@ -45,8 +45,6 @@ final class WatchHub {
     /// The time for passing new events on, after which the remaining watchers take turns with those that are behind.
     private static var longestStep: TimeAmount { .milliseconds(250) }
 
-    /// The memory that all watchers count for.
-    private(set) var bytes = 0
     /// The number of the latest copy of the store. A copy with a higher number is made later than now.
     var copyNumber: Int { shared.state.withLock { $0.copies } }
 
@@ -89,7 +87,6 @@ final class WatchHub {
         lastKey += 1
         watcher.key = lastKey
         watchers[lastKey] = watcher
-        bytes += watcher.bytes
         node.meter.addWatches(1)
         return shared.state.withLock { [request = watcher.request, key = lastKey] state in
             state.watchers.insert(request, as: key)
@@ -99,7 +96,6 @@ final class WatchHub {
 
     func remove(_ watcher: Watcher) {
         watchers[watcher.key] = nil
-        bytes -= watcher.bytes
         node.meter.addWatches(-1)
         shared.state.withLock { [key = watcher.key] in $0.watchers.remove(key) }
     }

@@ -92,7 +92,7 @@ final class Connection {
     func open(_ id: Int, _ head: RequestHead) -> Call {
         let call = Call(id, head, on: self)
         calls[id] = call
-        server.openCalls += 1
+        server.totals.calls.add(1)
         do {
             if shutdownSince != nil, call.method.isEndless { throw EtcdError.stopped }
             if !call.hasEnded { try server.open(call) }
@@ -104,7 +104,7 @@ final class Connection {
 
     func remove(_ id: Int) {
         guard let call = calls.removeValue(forKey: id) else { return }
-        server.openCalls -= 1
+        server.totals.calls.add(-1)
         call.close()
         guard calls.isEmpty else { return }
         idleSince = server.loop.now
@@ -135,32 +135,29 @@ final class Connection {
     var hasRoom: Bool {
         guard !server.hasRoom else { return unsentBytes < limits.unsentBytesOfConnection }
         return unsentBytes < limits.unsentBytesOfCall
-            && server.unsentBytes < limits.unsentBytes + limits.replyBytes + limits.unsentBytesOfConnection
+            && server.totals.unsentBytes.used < limits.unsentBytes + limits.replyBytes + limits.unsentBytesOfConnection
     }
 
     /// Counts the memory of a request until ``release(_:for:)``, or returns false if there is no room for it.
     ///
     /// One connection may fill half of a limit.
     func hold(_ bytes: Int, for kind: RequestBytes.Kind) -> Bool {
-        let limit = kind == .commands ? limits.commandBytes : limits.readBytes
-        let share = Limits.share(of: limit, holding: requestBytes[kind], adding: bytes)
-        guard requestBytes[kind] + bytes <= limit / 2, server.requestBytes[kind] + bytes <= share else {
-            return false
-        }
+        let total = server.totals.requestBytes(of: kind)
+        let held = requestBytes[kind]
+        guard held + bytes <= total.limit / 2, total.reserve(bytes, holding: held) else { return false }
         requestBytes[kind] += bytes
-        server.requestBytes[kind] += bytes
         return true
     }
 
     func release(_ bytes: Int, for kind: RequestBytes.Kind) {
         requestBytes[kind] -= bytes
-        server.requestBytes[kind] -= bytes
+        server.totals.requestBytes(of: kind).add(-bytes)
     }
 
     func addUnsent(_ bytes: Int) {
         let wasFull = unsentBytes >= limits.unsentBytesOfConnection
         unsentBytes += bytes
-        server.addUnsent(bytes)
+        server.totals.unsentBytes.add(bytes)
         if wasFull, unsentBytes < limits.unsentBytesOfConnection { resumeAll() }
     }
 

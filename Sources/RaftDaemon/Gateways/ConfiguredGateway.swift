@@ -1,3 +1,4 @@
+import NIOCore
 import RaftCore
 import RaftNetwork
 import RaftService
@@ -23,6 +24,10 @@ struct ConfiguredGateway: Sendable {
             "maximumConnections", .integer(in: 1...1 << 20), default: 4096,
             summary: "The maximum number of connections to the gateway; further ones are closed"),
         SettingKey(
+            "threads", .integer(in: 1...64),
+            summary: "The number of the gateway's threads, which get new connections in turn; if not set, half of "
+                + "the CPU cores that the process may use, and at most 8"),
+        SettingKey(
             "tls.certificate", .path,
             summary: "The gateway's own certificate as a PEM file, which needs no URI; if not set, the gateway uses "
                 + "the files of the node"),
@@ -44,6 +49,7 @@ struct ConfiguredGateway: Sendable {
     let advertise: [String]
     let allowInsecureTCP: Bool
     let maximumConnections: Int
+    let threads: Int
     /// The gateway's own files; nil if it uses those of the node.
     let tls: TLSFiles?
     /// Whether the TCP addresses have TLS, with either files.
@@ -64,6 +70,8 @@ struct ConfiguredGateway: Sendable {
             given: try settings.list("\(section).advertise"), listening: listen, members: members)
         allowInsecureTCP = try settings.boolean("\(section).allowInsecureTCP")
         maximumConnections = try settings.integer("\(section).maximumConnections")
+        let hasThreads = settings.value("\(section).threads") != nil
+        threads = hasThreads ? try settings.integer("\(section).threads") : min(8, max(1, System.coreCount / 2))
         let demand = try settings.text("\(section).tls.clientCertificates")
         clientCertificates = ClientCertificates(rawValue: demand) ?? .required
         tls = try settings.tlsFiles(in: "\(section).tls", needsAuthorities: clientCertificates != .none)
@@ -83,6 +91,7 @@ struct ConfiguredGateway: Sendable {
         let budget = DescriptorBudget(for: context.configuration)
         var options = GatewayServer.Options(name: name, addresses: try listen.map { try RaftAddress($0) })
         options.inherited = inherited
+        options.threads = threads
         if let meters = context.meters { options.meters = meters }
         options.roles = roles
         options.listener.sockets.certificates = context.gatewayCertificates[name] ?? context.certificates

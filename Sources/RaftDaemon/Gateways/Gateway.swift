@@ -14,7 +14,7 @@ public protocol Gateway: Sendable {
     /// The channel is active already, so the handlers get no `channelActive`. They read and write `ByteBuffer`s in
     /// clear text. On `ChannelShouldQuiesceEvent` they must finish the requests under way, and close the channel.
     ///
-    /// Called on the event loop of the channel, which the node does not use.
+    /// Called on the event loop of the channel, which the node does not use. A gateway may have several event loops.
     /// - Throws: An error to refuse the client. The daemon logs it, and closes the channel.
     func configure(_ channel: any Channel, for client: GatewayClient) throws
 

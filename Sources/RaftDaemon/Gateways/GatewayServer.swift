@@ -21,6 +21,7 @@ public final class GatewayServer: Service {
         var listener: Listener.Options
         var meters: GatewayMeters
         var roles: GatewayRoles
+        var threads = 4
 
         init(name: String, addresses: [RaftAddress]) {
             self.name = name
@@ -42,21 +43,21 @@ public final class GatewayServer: Service {
     /// The time in which a refused client can learn the reason.
     private static let timeoutOfRefusal = TimeAmount.seconds(2)
 
-    /// One thread for each gateway, by name, so that a gateway delays neither the heartbeats nor another gateway.
+    /// The threads of each gateway, by its name and their number. So it delays neither heartbeats nor another gateway.
     ///
     /// They end with the process. A task of a gateway can outlive its connection and the node, and then still passes
     /// its result to the event loop.
-    private static let threads = Mutex<[String: MultiThreadedEventLoopGroup]>([:])
+    private static let threads = Mutex<[String: [Int: MultiThreadedEventLoopGroup]]>([:])
 
     private let gateway: any Gateway
     private let options: Options
-    private let eventLoop: any EventLoop
+    private let eventLoops: MultiThreadedEventLoopGroup
     private let listener: Listener
     private let hasListened = Atomic<Bool>(false)
     private let isOpen = Atomic<Bool>(true)
     private let roles: Mutex<GatewayRoles>
 
-    /// Creates a server without TLS, for tests of a gateway.
+    /// Creates a server with four threads and without TLS, for tests of a gateway.
     /// - Parameters:
     ///   - address: A Unix socket, or a TCP port of the loopback interface, such as `tcp:127.0.0.1:7300`.
     ///   - role: The role of all clients.
@@ -75,12 +76,12 @@ public final class GatewayServer: Service {
         roles = Mutex(options.roles)
         self.gateway = gateway
         self.options = options
-        eventLoop = Self.threads.withLock { [name = options.name] threads in
-            let group = threads[name] ?? MultiThreadedEventLoopGroup(numberOfThreads: 1)
-            threads[name] = group
-            return group.next()
+        eventLoops = Self.threads.withLock { [name = options.name, count = options.threads] threads in
+            let group = threads[name]?[count] ?? MultiThreadedEventLoopGroup(numberOfThreads: count)
+            threads[name, default: [:]][count] = group
+            return group
         }
-        listener = Listener(options.listener, on: eventLoop)
+        listener = Listener(options.listener, on: eventLoops)
     }
 
     /// Opens the sockets, unless this was done before. Clients wait until `run` is called.
@@ -162,7 +163,7 @@ public final class GatewayServer: Service {
         await listener.stopListening()
         await withTaskCancellationHandler {
             // The future never fails.
-            try? await listener.drain(on: eventLoop).get()
+            try? await listener.drain(on: eventLoops.any()).get()
         } onCancel: {
             listener.closeAll()
         }

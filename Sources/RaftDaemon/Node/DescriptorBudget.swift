@@ -19,10 +19,10 @@ struct DescriptorBudget: Hashable, Sendable {
     /// The maximum number of connected clients. The other client sockets are for operators and refused clients.
     var clients: Int { clientSockets - max(8, clientSockets / 16) }
 
-    init(limit: Int, gateways: Int = 0) {
+    init(limit: Int, gateways: Int = 0, gatewayThreads: Int = 0) {
         self.limit = limit
-        // With a very low limit, the node gets less than it might need.
-        let others = max(limit - Self.own, limit / 4)
+        // An event loop has three descriptors. With a very low limit, the node gets less than it might need.
+        let others = max(limit - Self.own - 3 * gatewayThreads, limit / 4)
         peerSockets = max(16, others / 8)
         clientSockets = max(16, (others - peerSockets) / (1 + gateways))
     }
@@ -31,7 +31,9 @@ struct DescriptorBudget: Hashable, Sendable {
     init(for configuration: NodeConfiguration) {
         var limit = rlimit()
         let isKnown = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0
-        self.init(limit: isKnown ? Int(clamping: limit.rlim_cur) : 1024, gateways: configuration.gateways.count)
+        self.init(
+            limit: isKnown ? Int(clamping: limit.rlim_cur) : 1024, gateways: configuration.gateways.count,
+            gatewayThreads: configuration.listeningGateways.reduce(0) { $0 + $1.threads })
     }
 }
 

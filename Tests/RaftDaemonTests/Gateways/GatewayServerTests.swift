@@ -45,7 +45,7 @@ struct GatewayServerTests {
             storage: { module: memory }
             members: ["1=unix:\(directory.path)/1.sock"]
             clients: { drain: 60s }
-            gateways: { echo: { listen: ["unix:\(path)"] } }
+            gateways: { echo: { listen: ["unix:\(path)"], threads: 4 } }
             """, settings: settings, registry: registry)
         let node = try await DaemonNode.start(
             configuration: configuration, registry: registry, tracer: RaftTracer(sink: sink, level: .info),
@@ -102,6 +102,22 @@ struct GatewayServerTests {
             #expect(await early.next() == "operate")
             try await early.channel.close()
         }
+    }
+
+    @Test("The threads of a gateway get equal numbers of connections")
+    func threads() async throws {
+        let counts = Mutex<[ObjectIdentifier: Int]>([:])
+        let gateway = Echo(onConnection: { channel in
+            counts.withLock { $0[ObjectIdentifier(channel.eventLoop), default: 0] += 1 }
+        })
+        try await run(start(gateway, ["gateways.echo.threads=3"])) { _ in
+            for _ in 0..<6 {
+                let client = try await connect()
+                #expect(await client.next() == "operate")
+                try await client.channel.close()
+            }
+        }
+        #expect(counts.withLock { Array($0.values) } == [2, 2, 2])
     }
 
     @Test("Connections above the limit are closed and logged, and a client that leaves frees its place")

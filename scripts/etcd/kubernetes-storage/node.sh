@@ -21,7 +21,7 @@ transport: { listen: ["tcp:$peer"], unix: { allowInsecureTCP: true } }
 clients: { listen: ["unix:$data/$id.sock"] }
 members: [$members]
 bootstrap: true
-gateways: { etcd: { listen: ["tcp:$client"], progressInterval: ${PROGRESS:-10m} } }
+gateways: { etcd: { listen: ["tcp:$client"], threads: 4, progressInterval: ${PROGRESS:-10m} } }
 tracing: { sink: stderr }
 END
 SWIFT_BACKTRACE=enable=no exec "$BINARIES/raftd" run --config "$data/$id.yaml"
