@@ -58,7 +58,7 @@ MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 .PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address sanitize-gateway \
 	fuzz generate sim model large raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-macos test-system trace-levels trace-cost budget bench lint \
-	docs release static install deb deps
+	budget-gateway docs release static install deb deps
 
 # Lists each target whose line ends with "## GROUP: TEXT".
 help:
@@ -180,7 +180,10 @@ raft-check: switches ## More tests: build the simulator and the model checker
 # What must pass before a release, and need not run for each change. Each part also runs alone.
 release-check: ## Before a release: run sanitize-address, deb, docs and all of this group, as root
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-macos sanitize-gateway
+	check-packaging check-page check-sqlite check-macos sanitize-gateway budget-gateway
+
+budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
+	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh
 
 # Continues in the folder of `make sanitize-thread`. RaftFilesTests links the code that tells the sanitizer about Mutex.
 sanitize-gateway: deps ## Before a release: look for data races between the threads of the gateway for etcd's API
@@ -261,7 +264,7 @@ trace-cost: deps ## Speed: measure the cost of tracing
 
 # Counts instructions and allocations of a proposal under valgrind, and compares them with scripts/budget.txt: minutes.
 budget: BUILD := .build
-budget: deps ## Speed: compare the cost of a write with scripts/budget.txt
+budget: deps ## Speed: compare the cost of a write, and of calls of etcd's API, with scripts/budget.txt
 	@scripts/check-budget.sh $(BUILD)
 
 # Prints the standard table of throughput and latency. TABLE=durable is for real processes and disks: many minutes.

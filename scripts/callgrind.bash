@@ -12,20 +12,23 @@ command -v strip >/dev/null || missing+=(binutils)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# usage: build NAME DIRECTORY CONFIGURATION TRAITS    builds raft-bench in DIRECTORY; `count` can then run it as NAME
+# usage: build NAME DIRECTORY CONFIGURATION TRAITS [PRODUCT]    builds PRODUCT, by default raft-bench, in DIRECTORY;
+#                                                               `count` can then run it as NAME
 build() {
-    swift build -c "$3" --product raft-bench --scratch-path "$2" --traits "$4" >"$work/build.log" 2>&1 || {
+    local product=${5:-raft-bench}
+    swift build -c "$3" --product "$product" --scratch-path "$2" --traits "$4" >"$work/build.log" 2>&1 || {
         tail -5 "$work/build.log" >&2
         exit 2
     }
     # Older versions of valgrind cannot read the debug information of clang. The names of functions are kept.
-    strip --strip-debug -o "$work/$1" "$2/$3/raft-bench"
+    strip --strip-debug -o "$work/$1" "$2/$3/$product"
 }
 
 # usage: count PROGRAM BATCH OPERATIONS OPTION…    runs the program once and writes callgrind's output to "$work/counts"
 count() {
     local program=$1 batch=$2 operations=$3
     shift 3
+    [ "$program" != raftd ] || { count_gateway "$1" "$batch" "$operations"; return; }
     # `HealthMonitor.advance` is not counted. It runs once a second, so its share would grow with the load of the host.
     LIBDISPATCH_COOPERATIVE_POOL_STRICT=1 \
         valgrind --tool=callgrind --toggle-collect='*HealthMonitorC7advance*LLyyF' --collect-atstart=yes \
@@ -34,6 +37,14 @@ count() {
         tail -5 "$work/run.log" >&2
         exit 2
     }
+}
+
+# usage: count_gateway put|read BATCH OPERATIONS    as `count`, for the thread of the gateway for etcd's API
+count_gateway() {
+    rm -f "$work"/thread*
+    scripts/etcd/calls.py "$@" valgrind --tool=callgrind --separate-threads=yes --callgrind-out-file="$work/thread" \
+        "$work/raftd" || exit 2
+    mv "$(grep -l 'RaftEtcd.*ServerC5serve' "$work"/thread-*)" "$work/counts"
 }
 
 # Prints CALLS, CALLER and CALLEE, separated by tabs, for each pair of functions in "$work/counts".

@@ -7,18 +7,34 @@
 # path served has the sockets, threads, storage and tracing of raftd. Its client waits for each batch, so a busy host
 # changes the time but hardly the counts.
 #
+# The paths put and read count only the thread of the gateway for etcd's API, in one real raftd.
+#
 # usage: scripts/check-budget.sh [DIRECTORY]    builds in DIRECTORY, by default .build
 #
+# RAFTD is a raftd with the trait Etcd, which saves minutes of building. One in a folder `debug` has limits of its own.
+# PATHS='put|read' checks only these paths.
 # RUNS=5 gives more exact counts than the default of 2 runs. The path served takes long, and has one run less.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 RUNS=${RUNS:-2}
 . scripts/callgrind.bash
 budget=scripts/budget.txt
-build bench "${1:-.build}" release default
 mkdir -p .build
 
-for row in $(awk '!/^#/ && NF && !seen[$1, $2]++ { print $1 "." $2 }' "$budget"); do
+# Lines that are not checked become empty, so that the others keep their numbers.
+[[ ${RAFTD:-} = */debug/raftd ]] && other='^(put|read)$' || other='^debug-'
+awk -v paths="${PATHS:-.}" -v other="$other" '{ print (!/^#/ && $1 ~ paths && $1 !~ other ? $0 : "") }' "$budget" \
+    >"$work/limits"
+# Both programs get the same traits, so that they share their modules.
+[ -n "${RAFTD:-}" ] && traits=default || traits=default,Etcd
+if grep -qE '^(inline|queued|served) ' "$work/limits"; then build bench "${1:-.build}" release $traits; fi
+if [ -n "${RAFTD:-}" ]; then
+    strip --strip-debug -o "$work/raftd" "$RAFTD"
+elif grep -qE '^(put|read) ' "$work/limits"; then
+    build raftd "${1:-.build}" release $traits raftd
+fi
+
+for row in $(awk 'NF && !seen[$1, $2]++ { print $1 "." $2 }' "$work/limits"); do
     path=${row%.*} batch=${row#*.}
     case $path in
         inline) measure bench "$batch" ;;
@@ -30,6 +46,8 @@ for row in $(awk '!/^#/ && NF && !seen[$1, $2]++ { print $1 "." $2 }' "$budget")
             bytes=$(FEW=$few MANY=$many allocated bench "$batch" "${served[@]}")
             echo "$path $batch allocated-bytes $bytes" >>"$work/costs"
             ;;
+        put | read) FEW=256 MANY=2304 measure raftd "$batch" "$path" ;;
+        debug-put | debug-read) RUNS=1 FEW=192 MANY=704 measure raftd "$batch" "${path#debug-}" ;;
         *) continue ;;
     esac
     for i in "${!counted[@]}"; do echo "$path $batch ${counted[i]} ${costs[i]}"; done >>"$work/costs"
@@ -37,8 +55,8 @@ for row in $(awk '!/^#/ && NF && !seen[$1, $2]++ { print $1 "." $2 }' "$budget")
 done
 awk -v budget="$budget" '
     BEGIN { print "| path | proposals per call | cost of one proposal | count | limit |\n|---|---|---|---|---|" }
-    /^#/ || !NF { next }
-    FILENAME != budget { count[$1, $2, $3] = $4; next }
+    !NF { next }
+    NR == FNR { count[$1, $2, $3] = $4; next }
     !(($1, $2, $3) in count) { failures = failures "FAILED: " budget ":" FNR ": unknown path or cost\n"; next }
     {
         cost = count[$1, $2, $3]
@@ -56,4 +74,4 @@ awk -v budget="$budget" '
         print "Do not raise a limit: make the change cheaper. To see the cause of a cost with N proposals per call, run:"
         print "callgrind_annotate --tree=caller .build/callgrind.PATH.N | swift demangle"
         exit 1
-    }' "$work/costs" "$budget"
+    }' "$work/costs" "$work/limits"
