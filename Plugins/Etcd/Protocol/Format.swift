@@ -56,18 +56,9 @@ enum Format {
     }
 
     func encode(_ reply: some Message) throws -> ByteBuffer {
-        self == .grpc ? try Self.frame(reply) : try encodeJSON(reply, as: "result")
-    }
-
-    /// Returns a message of gRPC.
-    /// - Parameter fields: Further fields of the reply, which are encoded already.
-    static func frame(_ reply: some Message, followedBy fields: [UInt8] = []) throws -> ByteBuffer {
+        guard self == .grpc else { return try encodeJSON(reply, as: "result") }
         let bytes: [UInt8] = try reply.serializedBytes(partial: true)
-        var buffer = ByteBufferAllocator().buffer(capacity: 5 + bytes.count + fields.count)
-        buffer.writeMultipleIntegers(0 as UInt8, UInt32(bytes.count + fields.count))
-        buffer.writeBytes(bytes)
-        if !fields.isEmpty { buffer.writeBytes(fields) }
-        return buffer
+        return bytes.withUnsafeBytes { bytes in ReplyWriter.frame { $0.write(encoded: bytes) } }
     }
 
     /// Returns the body for an error. Nil for gRPC, which has errors in its trailers.

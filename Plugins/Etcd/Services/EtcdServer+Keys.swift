@@ -16,7 +16,7 @@ extension EtcdServer {
             let header = node.header
             if try request.visitsFewKeys(of: machine) {
                 let result = try machine.range(request, cutAt: Self.smallRead.bytes)
-                if request.isComplete(result) { return call.finish(with: PBRangeReply(result, header)) }
+                if request.isComplete(result) { return call.finish(with: result, header: header) }
             }
             worker.finish(
                 call,
@@ -55,7 +55,7 @@ extension EtcdServer {
         batches.read(linearizable: !isLocal, for: call) { [self] machine in
             let header = node.header
             if checked.readsSingleKeys, let result = try? machine.read(transaction) {
-                return call.finish(with: PBTxnReply(result, header))
+                return call.finish(with: result, header: header)
             }
             worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: $1.itemBytes), header) }
         }
@@ -115,16 +115,25 @@ extension EtcdServer {
         guard !call.hasEnded else { return }
         switch result {
         case .failure(let error): call.fail(error)
-        case .success(.put(let result)): call.finish(with: PBPutReply(result, node.header))
+        case .success(.put(let result)): call.finish(with: result, header: node.header)
         case .success(.delete(let result)) where call.method == .delete:
-            call.finish(with: PBDeleteReply(result, node.header))
+            call.finish(with: result, header: node.header)
         case .success(.transaction(let result)) where call.method == .txn:
-            call.finish(with: PBTxnReply(result, node.header))
+            call.finish(with: result, header: node.header)
         case .success(.granted(let lease, let revision)):
             call.finish(
                 with: PBLeaseReply(lease.id, timeToLive: lease.timeToLive, header: node.header.at(revision)))
         case .success(let output): call.finish(with: PBHeaderReply(node.header.at(output.revision)))
         }
+    }
+}
+
+extension Call {
+    /// Sends a result of the store as the only reply.
+    fileprivate func finish(with result: some KeyValueReply, header: PBHeader) {
+        guard format == .grpc else { return finish(with: result.message(with: header)) }
+        send(encoded: ReplyWriter.frame { result.write(to: &$0, with: header) })
+        finish()
     }
 }
 

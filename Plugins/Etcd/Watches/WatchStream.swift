@@ -150,10 +150,13 @@ final class WatchStream: CallHandler, WatchReceiver {
         watcher.hadEvents = true
         watcher.lastEventRevision = events.last?.revision ?? watcher.lastEventRevision
         let list = server.watches.list(of: events)
+        if call.format == .grpc, !watcher.allowsFragments {
+            return call.send(encoded: list.frame(for: watcher.id, at: revision, with: server.node.header))
+        }
         var reply = reply(to: watcher.id, at: revision)
         guard watcher.allowsFragments else {
-            do { call.send(encoded: try list.encode(in: reply, as: call.format)) } catch { call.fail(error) }
-            return
+            reply.events = list.messages
+            return call.send(reply)
         }
         var size = 0
         for event in list.messages {
@@ -228,25 +231,20 @@ extension PBWatchCreate {
 /// The events of a reply. They are translated and encoded once, however many watchers get them.
 final class EventList {
     let events: [KeyValueEvent]
-    let messages: [PBEvent]
-    private var protobuf: [UInt8]?
+    private(set) lazy var messages = events.map(PBEvent.init)
+    private lazy var protobuf = ReplyWriter.encode { $0.write(events) }
 
-    init(_ events: [KeyValueEvent]) {
-        self.events = events
-        messages = events.map(PBEvent.init)
-    }
+    init(_ events: [KeyValueEvent]) { self.events = events }
 
-    /// Returns a reply with these events in it.
-    func encode(in reply: PBWatchReply, as format: Format) throws -> ByteBuffer {
-        guard format == .grpc else {
-            var whole = reply
-            whole.events = messages
-            return try format.encode(whole)
+    /// Returns a message of gRPC with these events.
+    func frame(for watchID: Int64, at revision: Revision, with header: PBHeader) -> ByteBuffer {
+        protobuf.withUnsafeReadableBytes { events in
+            ReplyWriter.frame {
+                $0.write(encoded: events)
+                $0.write(2, number: watchID)
+                $0.write(header, at: revision)
+            }
         }
-        // Two messages of protobuf in a row are one message with the fields of both.
-        let rest = try protobuf ?? PBWatchReply.with { $0.events = messages }.serializedBytes(partial: true)
-        protobuf = rest
-        return try Format.frame(reply, followedBy: rest)
     }
 }
 #endif
