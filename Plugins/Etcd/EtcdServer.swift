@@ -1,4 +1,5 @@
 #if Etcd
+import Dispatch
 import NIOCore
 import RaftCore
 import RaftDaemon
@@ -16,7 +17,10 @@ final class EtcdServer {
     let worker: Worker
     let watches: WatchHub
     let totals: Totals
-    var snapshots = SnapshotStream.Shared()
+    /// Runs work on another thread; not on the worker's, where lists would wait for it. Tests replace it.
+    var offloadSnapshot: (@escaping @Sendable () -> Void) -> Void = { [queue = DispatchQueue(label: "etcd-snapshot")] in
+        queue.async(execute: $0)
+    }
 
     private var connections: [ObjectIdentifier: Connection] = [:]
     /// The connections that have something to write at the end of this turn of the event loop.

@@ -10,6 +10,7 @@ struct Totals: Sendable {
     let commandWeight: SharedLimit
     let unsentBytes: SharedLimit
     let watchBytes: SharedLimit
+    /// The number of snapshots that are being sent. Each keeps an old state in memory.
     let snapshots: SharedLimit
     /// The number of workers that make a reply. One at a time bounds the memory.
     let workers = SharedLimit(1)

@@ -37,7 +37,7 @@ final class EmbeddedGateway {
         let meter = GatewayMeter(tracer: options.tracer)
         servers.append(EtcdServer(cluster, options, totals: totals, on: loop, meter: meter))
         server.worker.offload = { [unowned self] in offloaded.append($0) }
-        server.snapshots.offload = server.worker.offload
+        server.offloadSnapshot = server.worker.offload
     }
 
     /// Runs a test, and then checks that the clients which have left hold no memory.

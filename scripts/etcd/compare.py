@@ -110,7 +110,7 @@ def measure_authentication(options):
     runs = {(workload, case): [] for workload in ("writes", "reads") for case in cases}
     for _ in range(options.rounds):
         for (workload, case), rows in runs.items():
-            with EtcdCluster() as cluster:
+            with EtcdCluster(threads=None) as cluster:
                 go(cluster, "fill", 1, 0)
                 if case != "off":
                     enable_authentication(cluster)

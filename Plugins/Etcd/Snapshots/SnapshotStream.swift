@@ -1,5 +1,4 @@
 #if Etcd
-import Dispatch
 import FoundationEssentials
 import NIOCore
 import RaftCore
@@ -7,16 +6,6 @@ import RaftKeyValue
 
 /// A call of Snapshot. It sends a copy of the store as a file from which etcd can start, as fast as the client reads.
 final class SnapshotStream: CallHandler {
-    /// The state that the snapshots of a gateway share.
-    struct Shared {
-        /// The number of snapshots that are being sent. Each keeps an old state in memory.
-        var count = 0
-        /// Runs work on another thread; not on the worker's, where lists would wait for it. Tests replace it.
-        var offload: (@escaping @Sendable () -> Void) -> Void = { [queue = DispatchQueue(label: "etcd-snapshot")] in
-            queue.async(execute: $0)
-        }
-    }
-
     /// The size of a reply. Clients of gRPC refuse more than 4 MiB, and a page can be larger.
     private static var partBytes: Int { 512 << 10 }
 
@@ -44,7 +33,7 @@ final class SnapshotStream: CallHandler {
 
     private func makePiece(with makeWriter: @escaping @Sendable () throws -> BoltWriter) {
         let promise = server.loop.makePromise(of: ([UInt8]?, BoltWriter).self)
-        server.snapshots.offload {
+        server.offloadSnapshot {
             do {
                 var writer = try makeWriter()
                 let piece = try writer.next()
