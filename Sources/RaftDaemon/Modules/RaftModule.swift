@@ -119,16 +119,16 @@ public struct RaftModule: Sendable {
     ///   - machine: The type of the state machine that the gateway serves. The configuration must choose such a state
     ///     machine.
     ///   - developmentPort: The port on loopback that `run --dev` gives the gateway, if it is free.
+    ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
+    ///     settings are read, also by the command `check`.
     ///   - convertFile: Lets the command `restore` take the files of the server that the gateway replaces, for a
     ///     state machine in memory. It gets a path, and returns the file's state and notes for the operator, or nil
     ///     for a file of another kind. If it throws, nothing is changed.
-    ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
-    ///     settings are read, also by the command `check`.
     ///   - make: Returns the gateway. Its second argument is the daemon's node.
     public static func gateway<Machine: StateMachine>(
         _ name: String, settings: [SettingKey] = [], machine: Machine.Type, developmentPort: UInt16 = 7300,
-        convertFile: (@Sendable (_ path: String) throws -> (state: Machine, notes: [String])?)? = nil,
         check: @escaping @Sendable (ModuleContext) throws -> Void = { _ in },
+        convertFile: (@Sendable (_ path: String) throws -> (state: Machine, notes: [String])?)? = nil,
         make: @escaping @Sendable (ModuleContext, any RaftNode<Machine>) throws -> any Gateway
     ) -> RaftModule {
         let module = GatewayModule(
