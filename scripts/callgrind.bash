@@ -42,8 +42,9 @@ count() {
 # usage: count_gateway put|read BATCH OPERATIONS    as `count`, for the thread of the gateway for etcd's API
 count_gateway() {
     rm -f "$work"/thread*
-    scripts/etcd/calls.py "$@" valgrind --tool=callgrind --separate-threads=yes --callgrind-out-file="$work/thread" \
-        "$work/raftd" || exit 2
+    clang -O -shared -fPIC -o "$work/mask.so" scripts/copy-signal-mask.c || exit 2
+    scripts/etcd/calls.py "$@" env LD_PRELOAD="$work/mask.so" \
+        valgrind --tool=callgrind --separate-threads=yes --callgrind-out-file="$work/thread" "$work/raftd" || exit 2
     mv "$(grep -l 'RaftEtcd.*ServerC5serve' "$work"/thread-*)" "$work/counts"
 }
 

@@ -6,7 +6,7 @@ usage: calls.py put|read BATCH CALLS COMMAND…    COMMAND is raftd, with valgri
 Each batch is one write to the socket, and the next one waits for all replies. So the gateway's thread does the same work
 on a busy host. A library for gRPC would group the calls by chance.
 """
-import contextlib, pathlib, socket, sys
+import contextlib, pathlib, signal, socket, sys
 from api import METHODS, encode
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
@@ -79,4 +79,4 @@ requests = {"put": ("Put", {"key": KEY, "value": VALUE}), "read": ("Range", {"ke
 with Node(sys.argv[4:]) as node:
     node.call(*requests["put"], 1, 1)
     node.call(*requests[sys.argv[1]], int(sys.argv[2]), int(sys.argv[3]))
-    node.stop(1)
+    node.stop(1, signal.SIGALRM)  # A signal that raftd does not handle, and after which valgrind writes its counts.
