@@ -12,7 +12,6 @@ import Synchronization
 /// Each event loop has an ``EtcdServer`` with the state of its connections, so a call needs no lock and no task.
 final class EtcdGateway: Gateway {
     struct Options: Sendable {
-        var maximumRequestBytes = 3 << 19
         var progressInterval = Duration.seconds(600)
         /// The addresses that MemberList has for this node.
         var clientURLs: [String] = []

@@ -86,6 +86,7 @@ final class EtcdServer {
     private func scheduleTick() {
         guard !isTicking, !connections.isEmpty else { return }
         isTicking = true
+        node.refreshStoreLimits()
         loop.assumeIsolated().scheduleTask(in: min(.seconds(1), TimeAmount(options.progressInterval))) { [self] in
             isTicking = false
             let now = loop.now

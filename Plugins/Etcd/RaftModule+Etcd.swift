@@ -9,11 +9,8 @@ extension RaftModule {
     public static var etcd: RaftModule {
         let settings = [
             SettingKey(
-                "maximumRequestBytes", .bytes(in: (4 << 10)...(3 << 20)), default: "1536KiB",
-                summary: "The size of the largest request, and of the fragments of a watch"),
-            SettingKey(
                 "progressInterval", .duration(in: .milliseconds(100) ... .seconds(86400)), default: "10m",
-                summary: "The time without events after which a watch with progress_notify is told the revision"),
+                summary: "The time without events after which a watch with progress_notify is told the revision")
         ]
         #if Etcd
         return .gateway(
@@ -21,7 +18,6 @@ extension RaftModule {
             convertFile: SnapshotImport.read
         ) { context, node in
             var options = EtcdGateway.Options()
-            options.maximumRequestBytes = try context.bytes("maximumRequestBytes")
             options.progressInterval = try context.duration("progressInterval")
             options.appliedIndexOfOthers = { context.appliedIndexOfOthers }
             options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }

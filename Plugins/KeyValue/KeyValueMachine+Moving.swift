@@ -25,6 +25,8 @@ extension KeyValueMachine {
         }
 
         /// Adds an item with its version and its revisions. Add its lease first.
+        ///
+        /// A long value raises ``KeyValueLimits/requestBytes``, so that its owner can still replace it.
         public mutating func add(_ item: KeyValueItem) throws(KeyValueError) {
             guard !item.key.isEmpty else { throw .emptyKey }
             try KeyValueLimits.check(key: item.key.count)
@@ -41,6 +43,9 @@ extension KeyValueMachine {
             guard item.key.withUnsafeBytes({ machine.state.load(header, key: $0, value: item.value) }) else {
                 throw KeyValueError(.duplicateKey, "the key repeats")
             }
+            guard item.value.count > machine.retention.limits.requestBytes else { return }
+            let bytes = min((item.value.count >> 20 + 2) << 20, KeyValueLimits.valueBytes)
+            machine.retention = Retention(limits: KeyValueLimits(requestBytes: bytes))
         }
 
         /// Returns the store. It is compacted at `revision`, or at that of the newest item if that is higher.

@@ -11,13 +11,13 @@ extension KeyValueMachine: StateMachine {
     public var isInline: Bool { true }
 
     /// Returns 20 ms for a command that may visit many keys, 2 ms for each value that it may return, and zero if it is
-    /// always quick.
+    /// always quick. These times are for the default limits.
     public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration {
         guard PlainPut(command) == nil else { return .zero }
         // Decoding a large command would itself be slow.
         guard command.count <= 64 << 10 else { return .milliseconds(20) }
         guard let decoded = try? KeyValueCommand(decoding: command) else { return .zero }
-        let nanoseconds = max(200 * decoded.maximumWork, decoded.maximumResultBytes * 5 / 4)
+        let nanoseconds = max(200 * decoded.maximumWork, decoded.maximumResultBytes(within: KeyValueLimits()) * 5 / 4)
         return nanoseconds <= 100_000 ? .zero : .nanoseconds(nanoseconds)
     }
 

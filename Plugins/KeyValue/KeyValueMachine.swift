@@ -79,17 +79,19 @@ public struct KeyValueMachine: Sendable {
     }
 
     /// Runs a transaction that has only ranges.
-    /// - Parameter bytes: The size of the items above which it is refused.
+    /// - Parameter bytes: The size of the items above which it is refused; nil for ``KeyValueLimits/resultBytes``.
     public func read(
-        _ transaction: KeyValueTransaction, atMost bytes: Int = KeyValueLimits.resultBytes
+        _ transaction: KeyValueTransaction, atMost bytes: Int? = nil
     ) throws(KeyValueError) -> TransactionResult {
+        var limits = retention.limits
+        limits.sizeBytes = 0
         // A slow query delays no commands.
         var plan = try TransactionPlan(
-            transaction, on: state, sizeLimit: 0, visitLimit: 100 * KeyValueLimits.visitedKeys)
+            transaction, on: state, limits: limits, visitLimit: 100 * KeyValueLimits.visitedKeys)
         guard transaction.isReadOnly else {
             throw KeyValueError(.notReadOnly, "a query cannot put or delete; propose the transaction as a command")
         }
-        plan.room = bytes
+        if let bytes { plan.room = bytes }
         var copy = state
         return try plan.run(on: &copy)
     }
@@ -137,6 +139,7 @@ public struct KeyValueMachine: Sendable {
         try commit { store throws(KeyValueError) in
             let caller = store.access.isEnabled ? put.caller : nil
             if let caller { try store.check(put, of: caller) }
+            try store.retention.limits.check(value: put.value.count)
             try store.state.checkRoom(store.retention.limits.sizeBytes)
             if let caller { store.access.renewToken(of: caller, at: store.now) }
             store.state.write(put.key, value: NewValue(bytes: put.value), lease: nil)
@@ -163,20 +166,22 @@ public struct KeyValueMachine: Sendable {
     }
 
     private mutating func change(by command: KeyValueCommand) throws(KeyValueError) -> KeyValueOutput {
-        let sizeLimit = retention.limits.sizeBytes
+        let limits = retention.limits
         switch command {
         case .put(let put):
-            try put.checkForm()
-            try state.check(put, sizeLimit: sizeLimit)
+            try put.checkForm(within: limits)
+            try state.check(put, sizeLimit: limits.sizeBytes)
+            // The value may be from a time with higher limits.
+            if put.returnsPrevious, state.keys.find(put.key)?.size ?? 0 > limits.resultBytes { throw .resultTooLarge }
             return .put(state.put(put))
         case .delete(let delete):
             try delete.span.checkForm()
-            var room = KeyValueLimits.resultBytes
+            var room = limits.resultBytes
             var deletions = 0
             try state.check(delete, adding: &deletions)
             return .delete(try state.delete(delete, room: &room))
         case .transaction(let transaction):
-            var plan = try TransactionPlan(transaction, on: state, sizeLimit: sizeLimit)
+            var plan = try TransactionPlan(transaction, on: state, limits: limits)
             return .transaction(try plan.run(on: &state))
         case .compact(let wanted):
             guard wanted > compactedRevision else { throw .compacted(wanted, at: compactedRevision) }
@@ -190,7 +195,9 @@ public struct KeyValueMachine: Sendable {
             state.revoke(id)
         case .keepAlive(let ids):
             return .renewed(ids.map { state.leases.renew($0, at: now).map { .nanoseconds($0) } }, revision: revision)
-        case .setLimits(let limits): retention.set(limits, for: state.keys, at: now)
+        case .setLimits(let new):
+            try new.checkForm()
+            retention.set(new, for: state.keys, at: now)
         case .publish(let gateway): try gateways.publish(gateway)
         case .tick:
             // Before leases end, so that their revisions are not taken for old ones.

@@ -90,7 +90,8 @@ extension RealProcesses {
 
             #expect(
                 try await cluster.output(of: "store limits --size 1KiB --history-age none")
-                    == "size          1KiB\nhistory-age   none\nhistory-size  256MiB\n")
+                    == "size          1KiB\nhistory-age   none\nhistory-size  256MiB\n"
+                    + "request-size  1536KiB\noperations    128\n")
             try await cluster.output(of: "store compact")
             try await cluster.output(of: "put large -", input: String(repeating: "x", count: 2000))
             try await cluster.output(of: "put small 1", code: 4)

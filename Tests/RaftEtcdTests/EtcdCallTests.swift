@@ -92,6 +92,43 @@ struct EtcdCallTests {
         }
     }
 
+    @Test("A raised limit of the store holds at once, and so does a lowered one", arguments: [true, false])
+    func storeLimits(isGRPC: Bool) throws {
+        let put = PBPut("a", String(repeating: "v", count: 20_000))
+        let txn = PBTxn.with { $0.success = (0..<1100).map { number in .with { $0.requestPut = PBPut("\(number)") } } }
+        let cases: [(String, any SwiftProtobuf.Message, KeyValueLimits, EtcdError)] = [
+            ("Put", put, KeyValueLimits(requestBytes: 4096), .tooLarge),
+            ("Txn", txn, KeyValueLimits(), .tooManyOperations),
+        ]
+        for (name, request, low, error) in cases {
+            try EmbeddedGateway.run { gateway, client in
+                for limits in [low, .highest, low] {
+                    gateway.advance(by: .seconds(1))
+                    try gateway.apply([.setLimits(limits)])
+                    let body = try request.jsonString()
+                    let head = "POST /v3/kv/\(name.lowercased()) HTTP/1.1\r\nContent-Length: \(body.utf8.count)\r\n\r\n"
+                    let answer =
+                        try isGRPC
+                        ? client.open("KV/" + name, request).failure?.message ?? ""
+                        : gateway.connect(http2: false).send(head + body)
+                    #expect(answer.contains(error.message) == (limits == low))
+                }
+                #expect(gateway.cluster.machine.revision == 2)
+            }
+        }
+    }
+
+    @Test("The gateway learns of raised limits without a large request, because they decide the weight of commands")
+    func weightOfLargeValues() throws {
+        try EmbeddedGateway.run { gateway, _ in
+            try gateway.apply([.setLimits(.highest)])
+            gateway.advance(by: .seconds(1))
+            let put = KeyValueCommand.put(PutRequest(key: [1], value: [], returnsPrevious: true))
+            let cost = CommandWindow.Cost(of: put, requestBytes: 0, within: gateway.server.node.storeLimits)
+            #expect(cost.weight > 10 << 20)
+        }
+    }
+
     @Test("A request for a watch is refused at its limit, before it is complete")
     func watchSize() throws {
         try EmbeddedGateway.run { gateway, client in
@@ -116,7 +153,7 @@ struct EtcdCallTests {
             (.json, [UInt8](("{\"success\":[" + String(repeating: "{},", count: 5000)).utf8)),
         ]
         for (format, bytes) in cases {
-            #expect(throws: EtcdError.tooManyOperations) { try format.decode(bytes, atMost: 1 << 20) as PBTxn }
+            #expect(throws: EtcdError.tooManyOperations) { try format.decode(bytes, within: KeyValueLimits()) as PBTxn }
         }
     }
 

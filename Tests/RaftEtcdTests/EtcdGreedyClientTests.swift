@@ -211,7 +211,7 @@ struct EtcdGreedyClientTests {
         var received = RequestBuffer()
         for piece in try list.finish(with: rest) { received.append(piece) }
         let bytes = format == .grpc ? try received.readMessage(atMost: .max) : received.readBytes(received.count)
-        #expect(try format.decode(bytes ?? [], atMost: 1 << 20) == whole && received.count == 0)
+        #expect(try format.decode(bytes ?? [], within: KeyValueLimits()) == whole && received.count == 0)
     }
 
     @Test("A watch for which one revision is too large ends as compacted, and others go on")

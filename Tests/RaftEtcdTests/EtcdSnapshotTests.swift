@@ -120,6 +120,12 @@ struct EtcdSnapshotTests {
         }
     }
 
+    @Test("A long value raises the size of a request")
+    func longValue() throws {
+        let (store, notes) = try #require(try read(file(["key": [put("a", at: 2, bytes: 2 << 20)]])))
+        #expect(store.status.limits.requestBytes == 4 << 20 && notes.joined().contains("requests of 4MiB"))
+    }
+
     @Test("One error names everything that the store cannot hold")
     func limits() throws {
         var lease = PBStoredLease()

@@ -164,7 +164,8 @@ struct EtcdWatchTests {
 
     @Test("A large revision is split only for a watch that allows fragments")
     func fragments() throws {
-        try EmbeddedGateway.run(with: { $0.maximumRequestBytes = 120_000 }) { _, client in
+        try EmbeddedGateway.run { gateway, client in
+            try gateway.apply([.setLimits(KeyValueLimits(requestBytes: 120_000))])
             for key in ["a", "b", "c", "d", "e"] { try client.put(key, large) }
             let whole = try watch(client) { $0.prevKv = true }
             let split = try watch(client) {

@@ -134,7 +134,7 @@ final class Batches {
     private func waitForWindow<Value>(
         _ request: Request<Value>, _ command: KeyValueCommand, then start: @escaping (Request<Value>) -> Void
     ) {
-        let cost = CommandWindow.Cost(of: command, requestBytes: request.bytes)
+        let cost = CommandWindow.Cost(of: command, requestBytes: request.bytes, within: node.storeLimits)
         guard let call = request.call, !cost.isSmall else { return start(request) }
         window.enter(cost, for: call, until: request.deadline) { [self] isAdmitted in
             guard isAdmitted else {

@@ -13,9 +13,9 @@ final class CommandWindow {
         let weight: Int
         let returnsItems: Bool
 
-        init(of command: KeyValueCommand, requestBytes: Int) {
+        init(of command: KeyValueCommand, requestBytes: Int, within limits: KeyValueLimits) {
             let work = command.maximumWork
-            let items = command.maximumResultBytes
+            let items = command.maximumResultBytes(within: limits)
             returnsItems = items > 0
             // Many small items take more memory than the store counts for them. A request is copied twice.
             let memory = (work < KeyValueLimits.visitedKeys ? items : 3 * items) + 2 * requestBytes

@@ -31,12 +31,15 @@ final class LoopNode {
     /// Whether the node has told its status once. Until then, ``run(_:then:)`` holds its results back.
     private(set) var isKnown = false
     private(set) var isWitness = false
+    /// The limits of the store, as of about a second ago. A call reads them again before it is refused for them.
+    var storeLimits = KeyValueLimits()
 
     private let executor: Executor
     private var withoutLeaderSince: NIODeadline?
     private var heldBack: [() -> Void] = []
     private var awaitingStatus: [(RaftStatus) -> Void] = []
     private var isAskingForStatus = false
+    private var isAskingForLimits = false
     private var following: Task<Void, Never>?
 
     init(_ raft: Node, on loop: any EventLoop, meter: GatewayMeter) {
@@ -100,6 +103,16 @@ final class LoopNode {
             if case .success(let status) = result { for then in waiting { then(status) } }
             isAskingForStatus = false
             askForStatus()
+        }
+    }
+
+    func refreshStoreLimits() {
+        guard !isWitness, !exchange(&isAskingForLimits, with: true) else { return }
+        run {
+            try await $0.read(.stale) { $0.status.limits }
+        } then: { [self] result in
+            isAskingForLimits = false
+            if case .success(let limits) = result { storeLimits = limits }
         }
     }
 

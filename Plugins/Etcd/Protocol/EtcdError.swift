@@ -113,7 +113,8 @@ struct EtcdError: Error, Equatable {
         case .stopped, .removed, .halted, .failed, .amnesiac, .cancelled: return .stopped
         case .overloaded: return .tooManyRequests
         case .diskFull: return .noSpace
-        case .tooLarge: return .tooLarge
+        case .tooLarge:
+            return etcd(.invalidArgument, "request is too large for this member: raise raft.maximumCommandBytes")
         default: return Self(.unknown, error.message)
         }
     }

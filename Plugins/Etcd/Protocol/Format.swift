@@ -15,10 +15,11 @@ enum Format {
     /// The deepest nesting of messages, which allows 30 transactions in each other. It bounds the decoder's stack.
     private static var depth: Int { 64 }
 
-    /// - Parameter limit: The size of the largest request, as protobuf.
-    func decode<Request: Message>(_ bytes: [UInt8], atMost limit: Int) throws(EtcdError) -> Request {
+    /// Decodes a request. Its size counts as protobuf, in any format.
+    func decode<Request: Message>(_ bytes: [UInt8], within limits: KeyValueLimits) throws(EtcdError) -> Request {
+        let limit = limits.requestBytes
         // A decoded element takes a hundred times the memory of an empty encoded one, so they are counted first.
-        if bytes.count > 4096, hasTooManyElements(bytes, isTransaction: Request.self == PBTxn.self) {
+        if bytes.count > 4096, hasTooManyElements(bytes, isTransaction: Request.self == PBTxn.self, limits: limits) {
             throw .tooManyOperations
         }
         do {
@@ -45,9 +46,9 @@ enum Format {
         }
     }
 
-    private func hasTooManyElements(_ bytes: [UInt8], isTransaction: Bool) -> Bool {
+    private func hasTooManyElements(_ bytes: [UInt8], isTransaction: Bool, limits: KeyValueLimits) -> Bool {
         // Each operation is two messages.
-        var room = 2 * KeyValueLimits.nestedOperations + 2
+        var room = 2 * limits.nestedOperations + 2
         guard self == .grpc else { return bytes.count { $0 == UInt8(ascii: "{") } > room }
         guard isTransaction else { return false }
         var fields = FieldScanner(rest: bytes[...])

@@ -100,16 +100,18 @@ struct CheckedTransaction {
     private(set) var readsSingleKeys = true
     /// The number of comparisons and operations.
     private(set) var total = 0
+    private let limits: KeyValueLimits
 
-    init(_ txn: PBTxn) throws(EtcdError) {
-        let checked = try translate(txn, room: KeyValueLimits.operations)
+    init(_ txn: PBTxn, within limits: KeyValueLimits) throws(EtcdError) {
+        self.limits = limits
+        let checked = try translate(txn, room: limits.operations)
         transaction = checked
     }
 
     private mutating func translate(_ txn: PBTxn, room: Int) throws(EtcdError) -> KeyValueTransaction {
         let room = room - max(txn.compare.count, txn.success.count, txn.failure.count)
         total += txn.compare.count + txn.success.count + txn.failure.count
-        guard room >= 0, total <= KeyValueLimits.nestedOperations else { throw .tooManyOperations }
+        guard room >= 0, total <= limits.nestedOperations else { throw .tooManyOperations }
         var result = KeyValueTransaction()
         for compare in txn.compare {
             result.comparisons.append(try KeyValueComparison(compare))

@@ -35,7 +35,7 @@ extension EtcdServer {
     }
 
     func transact(_ txn: PBTxn, for call: Call) throws {
-        let checked = try CheckedTransaction(txn)
+        let checked = try CheckedTransaction(txn, within: node.storeLimits)
         let transaction = checked.transaction
         // An operation of five bytes takes this much when it is decoded.
         call.requestBytes += 256 * checked.total
@@ -54,7 +54,9 @@ extension EtcdServer {
         let isLocal = checked.isSerializable && !(txn.success.isEmpty && txn.failure.isEmpty)
         batches.read(linearizable: !isLocal, for: call) { [self] machine in
             let header = node.header
-            if checked.readsSingleKeys, let result = try? machine.read(transaction) {
+            if checked.readsSingleKeys, checked.total <= Self.smallRead.keys,
+                let result = try? machine.read(transaction, atMost: KeyValueLimits().resultBytes)
+            {
                 return call.finish(with: result, header: header)
             }
             worker.finish(call) { PBTxnReply(try $0.read(transaction, atMost: $1.itemBytes), header) }

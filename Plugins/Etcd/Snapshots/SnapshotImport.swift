@@ -189,13 +189,18 @@ struct SnapshotImport {
         for lease in machine.leases where lease.keyCount > KeyValueLimits.leaseKeys {
             let excess = "lease \(lease.id) has \(lease.keyCount) keys, and the limit is \(KeyValueLimits.leaseKeys)"
             // One transaction can take a lease over its limit.
-            if lease.keyCount > KeyValueLimits.leaseKeys + KeyValueLimits.nestedOperations {
+            if lease.keyCount > KeyValueLimits.leaseKeys + KeyValueLimits.highest.nestedOperations {
                 addProblem(excess)
             } else {
                 warnings.append(excess + "; it takes no more")
             }
         }
         let status = machine.status
+        if status.limits.requestBytes > KeyValueLimits().requestBytes {
+            warnings.append(
+                "the file has long values, so the store takes requests of \(status.limits.requestBytes >> 20)MiB; "
+                    + "set raft.maximumCommandBytes to 12MiB on each node")
+        }
         guard status.isOverLimit else { return }
         warnings.append(
             "the store has \(status.bytes) bytes, and its limit is \(status.limits.sizeBytes); it refuses puts until "

@@ -145,8 +145,9 @@ final class WatchStream: CallHandler, WatchReceiver {
 
     // MARK: Events
 
-    func handleEvents(_ events: [KeyValueEvent], through revision: Revision, for watcher: Watcher, in: KeyValueMachine)
-    {
+    func handleEvents(
+        _ events: [KeyValueEvent], through revision: Revision, for watcher: Watcher, in machine: KeyValueMachine
+    ) {
         watcher.hadEvents = true
         watcher.lastEventRevision = events.last?.revision ?? watcher.lastEventRevision
         let list = server.watches.list(of: events)
@@ -163,7 +164,7 @@ final class WatchStream: CallHandler, WatchReceiver {
             // The numbers and lengths of an event take less than 128 bytes, and so does the rest of a reply.
             let added =
                 128 + event.kv.key.count + event.kv.value.count + event.prevKv.key.count + event.prevKv.value.count
-            if size > 0, size + added + 128 > server.options.maximumRequestBytes {
+            if size > 0, size + added + 128 > machine.status.limits.requestBytes {
                 reply.fragment = true
                 call.send(reply)
                 reply.events = []

@@ -57,6 +57,9 @@ final class Call {
         case handled
     }
 
+    /// The age of the store's limits against which the request is checked.
+    private enum LimitsPhase { case cached, reading, fresh }
+
     private enum ReplyPhase {
         case open
         /// The call takes no more replies, but its end is not written yet.
@@ -90,6 +93,7 @@ final class Call {
     /// The time since which the call waits for the rest of a request.
     private var incompleteSince: NIODeadline?
     private var inputPhase = InputPhase.arriving
+    private var limitsPhase = LimitsPhase.cached
     /// Whether the client has ended its requests.
     var hasAllInput: Bool { inputPhase != .arriving }
     /// The memory of the last request, once it is decoded.
@@ -167,21 +171,37 @@ final class Call {
 
     func decode<Request: Message>(_ bytes: [UInt8], as: Request.Type = Request.self) throws(EtcdError) -> Request {
         requestBytes = 1024 + bytes.count
-        return try format.decode(bytes, atMost: server.options.maximumRequestBytes)
+        return try format.decode(bytes, within: server.node.storeLimits)
     }
 
     private func handleRequests() {
         guard !hasEnded else { return }
         do {
-            guard inputPhase != .handled else { return try countReceived() }
-            let limit = server.options.maximumRequestBytes
+            guard inputPhase != .handled, limitsPhase != .reading else { return try countReceived() }
+            let limit = server.node.storeLimits.requestBytes
             if method.takesStream { try handleStream(atMost: limit) } else { try handleOnlyRequest(atMost: limit) }
             // Base64 and the names of the fields make JSON longer.
             if format != .grpc, wantsInput, received.count > 2 * limit { throw EtcdError.tooLarge }
             received.compact()
             try countReceived()
         } catch {
-            fail(error)
+            if mayPassWithFreshLimits(error) { readLimits() } else { fail(error) }
+        }
+    }
+
+    private func mayPassWithFreshLimits(_ error: any Error) -> Bool {
+        limitsPhase == .cached && !method.takesStream && [.tooLarge, .tooManyOperations].contains(EtcdError(error))
+    }
+
+    /// Handles the request again after a linearizable read, so that a raised limit holds on all members at once.
+    private func readLimits() {
+        limitsPhase = .reading
+        requestBytes = 1024
+        do { try countReceived() } catch { return fail(error) }
+        server.batches.copyState(linearizable: true, needing: nil, for: self) { [self] result in
+            do { server.node.storeLimits = try result.get().status.limits } catch { return fail(error) }
+            limitsPhase = .fresh
+            handleRequests()
         }
     }
 
@@ -200,7 +220,15 @@ final class Call {
         try countReceived()
         // A request that is repeated in vain ends before this, with an error that says more.
         if !method.isEndless { expiry = effectiveDeadline + .seconds(1) }
-        try server.serve(self, request)
+        do {
+            try server.serve(self, request)
+        } catch {
+            if mayPassWithFreshLimits(error) {
+                onlyRequest = request
+                inputPhase = .complete
+            }
+            throw error
+        }
     }
 
     private func handleStream(atMost limit: Int) throws {

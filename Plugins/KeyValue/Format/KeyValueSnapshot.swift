@@ -5,15 +5,15 @@ import RaftCore
 /// Rows are written as they lie in memory, mostly a page at a time. Writing and restoring need no memory beyond the
 /// state itself. Equal states have equal bytes on every node.
 ///
-/// ## Format, version 4
+/// ## Format, version 5
 ///
 /// Numbers are little-endian, and have 8 bytes unless the table says otherwise. Times are in nanoseconds.
 ///
 /// | part | |
 /// |---|---|
-/// | version | 1 byte: `04` |
+/// | version | 1 byte: `05` |
 /// | flags | 1 byte: 1 renew leases, 2 sweep due, 4 restarted, 8 gateways, 16 access |
-/// | limits | size, age of the history, size of the history |
+/// | limits | size, age of the history, size of the history, size of a request, operations |
 /// | sweep | its time, if one is due |
 /// | restart | the wall clock of the last restore or recovery as a revision, if there was one |
 /// | periods | their number; for each its first revision and its end |
@@ -39,7 +39,7 @@ struct KeyValueSnapshot: SnapshotView {
 
     let machine: KeyValueMachine
 
-    static var version: UInt8 { 4 }
+    static var version: UInt8 { 5 }
 
     // MARK: Writing
 
@@ -129,7 +129,8 @@ struct KeyValueSnapshot: SnapshotView {
         machine.renewsLeases = flags.contains(.renewsLeases)
         let limits = KeyValueLimits(
             sizeBytes: try source.read(), historyAge: .nanoseconds(try source.read(Int64.self)),
-            historyBytes: try source.read())
+            historyBytes: try source.read(), requestBytes: try source.read(), operations: try source.read())
+        try require((try? limits.checkForm()) != nil, "impossible limits")
         let sweepAt: Int64? = flags.contains(.sweep) ? try source.read() : nil
         if flags.contains(.restarted) {
             machine.restartedAt = try source.read()

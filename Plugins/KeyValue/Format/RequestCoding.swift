@@ -147,6 +147,8 @@ extension ByteWriter {
         write(Int64(limits.sizeBytes))
         write(limits.historyAge)
         write(Int64(limits.historyBytes))
+        write(Int64(limits.requestBytes))
+        write(Int64(limits.operations))
     }
 
     /// Writes flags, the key, the value, and the lease if a flag says that there is one.
@@ -179,17 +181,18 @@ extension ByteWriter {
 
     fileprivate mutating func write(_ transaction: KeyValueTransaction) throws(KeyValueError) {
         var total = 0
-        try write(transaction, room: KeyValueLimits.operations, total: &total)
+        try write(transaction, room: TransactionRoom(.highest), total: &total)
     }
 
-    /// Writes the lengths of the three lists, a byte each, and then their elements.
-    private mutating func write(_ transaction: KeyValueTransaction, room: Int, total: inout Int) throws(KeyValueError) {
+    /// Writes the lengths of the three lists, 2 bytes each, and then their elements.
+    private mutating func write(_ transaction: KeyValueTransaction, room: TransactionRoom, total: inout Int)
+        throws(KeyValueError)
+    {
         let comparisons = transaction.comparisons
         let success = transaction.success
         let failure = transaction.failure
-        let room = try KeyValueTransaction.check(
-            lengths: comparisons.count, success.count, failure.count, room: room, total: &total)
-        for count in [comparisons.count, success.count, failure.count] { write(UInt8(count)) }
+        let room = try room.check(lengths: comparisons.count, success.count, failure.count, total: &total)
+        for count in [comparisons.count, success.count, failure.count] { write(UInt16(count)) }
         for comparison in comparisons { try write(comparison) }
         for operation in [success, failure].joined() {
             switch operation {
@@ -249,7 +252,9 @@ extension ByteReader {
     }
 
     mutating func readLimits() throws -> KeyValueLimits {
-        KeyValueLimits(sizeBytes: try readInt(), historyAge: try readTime(), historyBytes: try readInt())
+        KeyValueLimits(
+            sizeBytes: try readInt(), historyAge: try readTime(), historyBytes: try readInt(),
+            requestBytes: try readInt(), operations: try readInt())
     }
 
     mutating func readLeaseIDs() throws -> [LeaseID] {
@@ -291,15 +296,14 @@ extension ByteReader {
 
     fileprivate mutating func readTransaction() throws -> KeyValueTransaction {
         var total = 0
-        return try readTransaction(room: KeyValueLimits.operations, total: &total)
+        return try readTransaction(room: TransactionRoom(.highest), total: &total)
     }
 
-    /// Each level takes at least 1 of `room`, which so bounds the depth too.
-    private mutating func readTransaction(room: Int, total: inout Int) throws -> KeyValueTransaction {
-        let comparisons = Int(try read(UInt8.self))
-        let successes = Int(try read(UInt8.self))
-        let failures = Int(try read(UInt8.self))
-        let room = try KeyValueTransaction.check(lengths: comparisons, successes, failures, room: room, total: &total)
+    private mutating func readTransaction(room: TransactionRoom, total: inout Int) throws -> KeyValueTransaction {
+        let comparisons = Int(try read(UInt16.self))
+        let successes = Int(try read(UInt16.self))
+        let failures = Int(try read(UInt16.self))
+        let room = try room.check(lengths: comparisons, successes, failures, total: &total)
         var transaction = KeyValueTransaction()
         for _ in 0..<comparisons { transaction.comparisons.append(try readComparison()) }
         for _ in 0..<successes { transaction.success.append(try readOperation(room: room, total: &total)) }
@@ -307,7 +311,7 @@ extension ByteReader {
         return transaction
     }
 
-    private mutating func readOperation(room: Int, total: inout Int) throws -> KeyValueOperation {
+    private mutating func readOperation(room: TransactionRoom, total: inout Int) throws -> KeyValueOperation {
         switch try readByte(below: 4) {
         case 0: .range(try readRange())
         case 1: .put(try readPut())

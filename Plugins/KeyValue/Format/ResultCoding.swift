@@ -233,18 +233,16 @@ extension ByteReader {
         DeleteResult(revision: try read(), deleted: try readInt(), previous: try readItems())
     }
 
-    /// Each level takes 1 of `room`, which so bounds the depth.
-    fileprivate mutating func readTransactionResult(
-        room: Int = KeyValueLimits.operations
-    ) throws -> TransactionResult {
+    fileprivate mutating func readTransactionResult(depth: Int = 0) throws -> TransactionResult {
         TransactionResult(
             revision: try read(), succeeded: try readBool(),
-            results: try readList(atMost: room) { reader -> OperationResult in
+            results: try readList(atMost: depth <= KeyValueLimits.depth ? KeyValueLimits.highest.operations : 0) {
+                reader -> OperationResult in
                 switch try reader.readByte(below: 4) {
                 case 0: .range(try reader.readRangeResult())
                 case 1: .put(try reader.readPutResult())
                 case 2: .delete(try reader.readDeleteResult())
-                default: .transaction(try reader.readTransactionResult(room: room - 1))
+                default: .transaction(try reader.readTransactionResult(depth: depth + 1))
                 }
             })
     }

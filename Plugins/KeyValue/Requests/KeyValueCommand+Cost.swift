@@ -22,16 +22,18 @@ extension KeyValueCommand {
     }
 
     /// The largest size of the items in the command's output, as ``KeyValueLimits`` counts it; 0 if it has none.
-    public var maximumResultBytes: Int {
+    ///
+    /// With values from a time with higher limits, the bound is ``KeyValueLimits/resultBytes`` instead.
+    public func maximumResultBytes(within limits: KeyValueLimits) -> Int {
         let bytes =
             switch self {
-            case .put(let put): KeyValueOperation.put(put).maximumResultBytes
-            case .delete(let delete): KeyValueOperation.delete(delete).maximumResultBytes
-            case .transaction(let transaction): transaction.maximumResultBytes
-            case .checked(let command, _): command.maximumResultBytes
+            case .put(let put): KeyValueOperation.put(put).maximumResultBytes(within: limits)
+            case .delete(let delete): KeyValueOperation.delete(delete).maximumResultBytes(within: limits)
+            case .transaction(let transaction): transaction.maximumResultBytes(within: limits)
+            case .checked(let command, _): command.maximumResultBytes(within: limits)
             default: 0
             }
-        return min(bytes, KeyValueLimits.resultBytes)
+        return min(bytes, limits.resultBytes)
     }
 }
 
@@ -41,8 +43,10 @@ extension KeyValueTransaction {
         return comparisons.reduce(branches) { $0 + $1.span.maximumWork }
     }
 
-    fileprivate var maximumResultBytes: Int {
-        max(success.reduce(0) { $0 + $1.maximumResultBytes }, failure.reduce(0) { $0 + $1.maximumResultBytes })
+    fileprivate func maximumResultBytes(within limits: KeyValueLimits) -> Int {
+        max(
+            success.reduce(0) { $0 + $1.maximumResultBytes(within: limits) },
+            failure.reduce(0) { $0 + $1.maximumResultBytes(within: limits) })
     }
 }
 
@@ -56,12 +60,15 @@ extension KeyValueOperation {
         }
     }
 
-    fileprivate var maximumResultBytes: Int {
+    fileprivate func maximumResultBytes(within limits: KeyValueLimits) -> Int {
         switch self {
-        case .range(let range): range.countOnly ? 0 : range.span.maximumBytes(withValues: !range.keysOnly)
-        case .put(let put): put.returnsPrevious ? KeySpan.key(put.key).maximumBytes(withValues: true) : 0
-        case .delete(let delete): delete.returnsPrevious ? delete.span.maximumBytes(withValues: true) : 0
-        case .transaction(let inner): inner.maximumResultBytes
+        case .range(let range):
+            range.countOnly ? 0 : range.span.maximumBytes(withValues: !range.keysOnly, within: limits)
+        case .put(let put):
+            put.returnsPrevious ? KeySpan.key(put.key).maximumBytes(withValues: true, within: limits) : 0
+        case .delete(let delete):
+            delete.returnsPrevious ? delete.span.maximumBytes(withValues: true, within: limits) : 0
+        case .transaction(let inner): inner.maximumResultBytes(within: limits)
         }
     }
 }
@@ -69,8 +76,8 @@ extension KeyValueOperation {
 extension KeySpan {
     fileprivate var maximumWork: Int { isSingleKey ? KeyValueCommand.workOfKey : KeyValueLimits.visitedKeys }
 
-    fileprivate func maximumBytes(withValues: Bool) -> Int {
-        guard isSingleKey else { return KeyValueLimits.resultBytes }
-        return KeyValueLimits.versionOverhead + key.count + (withValues ? KeyValueLimits.valueBytes : 0)
+    fileprivate func maximumBytes(withValues: Bool, within limits: KeyValueLimits) -> Int {
+        guard isSingleKey else { return limits.resultBytes }
+        return KeyValueLimits.versionOverhead + key.count + (withValues ? limits.requestBytes : 0)
     }
 }

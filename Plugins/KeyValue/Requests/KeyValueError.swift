@@ -15,7 +15,7 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
         public static var emptyKey: Code { Code(rawValue: "emptyKey") }
         /// A key is longer than ``KeyValueLimits/keyBytes``.
         public static var keyTooLong: Code { Code(rawValue: "keyTooLong") }
-        /// A value is longer than ``KeyValueLimits/valueBytes``.
+        /// A value is longer than ``KeyValueLimits/requestBytes``.
         public static var valueTooLong: Code { Code(rawValue: "valueTooLong") }
         /// A put that keeps the value has a value.
         public static var valueProvided: Code { Code(rawValue: "valueProvided") }
@@ -99,7 +99,7 @@ extension KeyValueError {
     static var twoCallers: Self { malformed("has more than one caller") }
 
     static var resultTooLarge: Self {
-        Self(.resultTooLarge, "the result has more than \(KeyValueLimits.resultBytes) bytes; read the keys in pages")
+        Self(.resultTooLarge, "the result is larger than the limits of the store allow; read the keys in pages")
     }
 
     static func compacted(_ wanted: Revision, at compacted: Revision) -> Self {
@@ -118,6 +118,12 @@ extension KeyValueError {
         Self(
             .tooManyKeys,
             "lease \(id) has too many keys (at most \(KeyValueLimits.leaseKeys), fewer if long); use another lease")
+    }
+
+    static func valueTooLong(_ count: Int, limit: Int) -> Self {
+        Self(
+            .valueTooLong,
+            "the value has \(count) bytes; at most \(limit) are allowed: see 'raftctl store limits --request-size'")
     }
 
     static func tooMany(_ count: Int, _ things: String, limit: Int) -> Self {

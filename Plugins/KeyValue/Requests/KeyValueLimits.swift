@@ -15,23 +15,41 @@ public struct KeyValueLimits: Hashable, Sendable {
     /// The size of replaced and deleted versions above which the oldest are compacted; 0 for no such rule. Default:
     /// 256 MiB.
     public var historyBytes: Int
+    /// The size of the longest value, and of the largest request to a gateway: 4 KiB to 10 MiB. Default: 1.5 MiB.
+    ///
+    /// A node must also accept such a command: see `RaftOptions.maximumCommandBytes`.
+    public var requestBytes: Int
+    /// The longest list of comparisons or operations in a transaction: 1 to 10,000. Default: 128.
+    ///
+    /// A nested transaction has what its parent leaves.
+    public var operations: Int
 
-    public init(sizeBytes: Int = 2 << 30, historyAge: Duration = .seconds(3600), historyBytes: Int = 256 << 20) {
+    public init(
+        sizeBytes: Int = 2 << 30, historyAge: Duration = .seconds(3600), historyBytes: Int = 256 << 20,
+        requestBytes: Int = 3 << 19, operations: Int = 128
+    ) {
         self.sizeBytes = sizeBytes
         self.historyAge = historyAge
         self.historyBytes = historyBytes
+        self.requestBytes = requestBytes
+        self.operations = operations
     }
 
+    /// The maximum number of comparisons and operations in a transaction with all its nested ones.
+    public var nestedOperations: Int { max(1024, 3 * operations) }
+    /// The maximum size of the items that a command or a transaction returns. Above it the request is refused.
+    public var resultBytes: Int { max(3 << 20, 2 * requestBytes) }
+
+    /// The limits with the highest ``requestBytes`` and ``operations``. Larger requests cannot be encoded.
+    public static var highest: KeyValueLimits { KeyValueLimits(requestBytes: valueBytes, operations: 10_000) }
     /// The longest key, in bytes. The shortest is one byte.
     public static var keyBytes: Int { 32 << 10 }
-    /// The longest value, in bytes: 1.5 MiB, which is the size of the largest request to etcd.
-    public static var valueBytes: Int { 3 << 19 }
+    /// The longest value that any store can hold, in bytes. See ``requestBytes``.
+    public static var valueBytes: Int { 10 << 20 }
     /// The bytes that each version of a key and each lease count for, beside key and value.
     public static var versionOverhead: Int { 64 }
-    /// The longest list of comparisons or operations in a transaction. A nested one has what its parent leaves.
-    public static var operations: Int { 128 }
-    /// The maximum number of comparisons and operations in a transaction with all its nested ones.
-    public static var nestedOperations: Int { 1024 }
+    /// The maximum number of transactions around a nested one. It bounds the stack.
+    static var depth: Int { 128 }
     /// The maximum number of keys that one command compares, filters, sorts or reads in the past. Every node does that
     /// work. A transaction in a query may visit a hundred times as many.
     ///
@@ -48,8 +66,6 @@ public struct KeyValueLimits: Hashable, Sendable {
     public static var batchCount: Int { 10_000 }
     /// The size of the items in one page of a range. A single larger item is still returned.
     public static var pageBytes: Int { 1 << 20 }
-    /// The maximum size of the items that a transaction or a delete returns. Above it the request is refused.
-    public static var resultBytes: Int { 3 << 20 }
     /// The times to live of leases. A shorter one is raised, and a longer one is refused.
     public static var timeToLive: ClosedRange<Duration> { .seconds(2) ... .seconds(9_000_000_000) }
 

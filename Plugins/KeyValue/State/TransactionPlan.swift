@@ -11,17 +11,18 @@ struct TransactionPlan {
     /// The number of keys in the spans of the deletes.
     private var deletions = 0
     /// The size of the items that may still be returned.
-    var room = KeyValueLimits.resultBytes
+    var room: Int
 
     /// - Throws: The reason why the transaction is refused.
     init(
-        _ transaction: KeyValueTransaction, on state: StoreState, sizeLimit: Int,
+        _ transaction: KeyValueTransaction, on state: StoreState, limits: KeyValueLimits,
         visitLimit: Int = KeyValueLimits.visitedKeys
     ) throws(KeyValueError) {
-        try transaction.checkForm()
+        try transaction.checkForm(within: limits)
         self.visitLimit = visitLimit
         self.transaction = transaction
-        try decide(transaction, on: state, sizeLimit: sizeLimit)
+        room = limits.resultBytes
+        try decide(transaction, on: state, sizeLimit: limits.sizeBytes)
     }
 
     /// Runs the operations. Changes nothing if it throws.

@@ -43,7 +43,10 @@ struct StoreCommand: AsyncParsableCommand {
     struct Limits: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Prints the limits of the store, after it has set those that are given.",
-            discussion: "The limits are a part of the replicated state. Write none to turn one off.",
+            discussion: """
+                The limits are a part of the replicated state. Write none to turn off that of the size or the history. \
+                For requests above 2MiB, also set raft.maximumCommandBytes to 12MiB on each node.
+                """,
             example: "raftctl store limits --size 2GiB --history-age 1h")
 
         @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -59,13 +62,23 @@ struct StoreCommand: AsyncParsableCommand {
         @Option(help: ArgumentHelp("The size above which history is compacted, such as 256MiB.", valueName: "bytes"))
         var historySize: Limit<ByteCountText>?
 
+        @Option(
+            help: ArgumentHelp("The size of a value, and of a request to a gateway: up to 10MiB.", valueName: "bytes"))
+        var requestSize: Limit<ByteCountText>?
+
+        @Option(help: ArgumentHelp("The operations in a list of a transaction: up to 10000.", valueName: "count"))
+        var operations: Int?
+
         func run() async throws {
             let limits = try await global.withKeyValue { calls in
                 var limits = try await calls.store.status().limits
-                guard size != nil || historyAge != nil || historySize != nil else { return limits }
+                guard size != nil || historyAge != nil || historySize != nil || requestSize != nil || operations != nil
+                else { return limits }
                 if let size { limits.sizeBytes = size.value?.bytes ?? 0 }
                 if let historyAge { limits.historyAge = historyAge.value?.duration ?? .zero }
                 if let historySize { limits.historyBytes = historySize.value?.bytes ?? 0 }
+                if let requestSize { limits.requestBytes = requestSize.value?.bytes ?? 0 }
+                if let operations { limits.operations = operations }
                 _ = try await calls.apply(.setLimits(limits))
                 return limits
             }
@@ -74,6 +87,8 @@ struct StoreCommand: AsyncParsableCommand {
                 size          \(limits.sizeBytes > 0 ? "\(ByteCountText(limits.sizeBytes))" : "none")
                 history-age   \(limits.historyAge > .zero ? "\(DurationText(limits.historyAge))" : "none")
                 history-size  \(limits.historyBytes > 0 ? "\(ByteCountText(limits.historyBytes))" : "none")
+                request-size  \(ByteCountText(limits.requestBytes))
+                operations    \(limits.operations)
 
                 """, JSON(limits))
         }
@@ -125,7 +140,7 @@ extension JSON {
     fileprivate init(_ limits: KeyValueLimits) {
         self = [
             "sizeBytes": limits.sizeBytes, "historyAgeMs": limits.historyAge.wholeMilliseconds,
-            "historyBytes": limits.historyBytes,
+            "historyBytes": limits.historyBytes, "requestBytes": limits.requestBytes, "operations": limits.operations,
         ]
     }
 }

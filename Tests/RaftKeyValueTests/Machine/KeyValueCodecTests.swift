@@ -93,7 +93,7 @@ struct KeyValueCodecTests {
         #expect(try KeyValueCommand.keepAlive([3]).encoded() == [2, 7, 1, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0])
         #expect(try KeyValueCommand.tick.encoded() == [2, 9])
         let parts: [[UInt8]] = [
-            [2, 3, 1, 1, 1], [1, 0, 97, 0, 0, 0, 4, 1, 0, 0, 0, 98], [1, 0, 1, 0, 97, 0, 0, 0, 0],
+            [2, 3, 1, 0, 1, 0, 1, 0], [1, 0, 97, 0, 0, 0, 4, 1, 0, 0, 0, 98], [1, 0, 1, 0, 97, 0, 0, 0, 0],
             [0, 1, 0, 97, 0, 0, 0],
         ]
         #expect(
@@ -109,7 +109,10 @@ struct KeyValueCodecTests {
             (.put(key: [1], value: value), .valueTooLong),
             (.compareAndSet(key: [1], expected: value, new: []), .valueTooLong),
             (.keepAlive(Array(repeating: 1, count: KeyValueLimits.batchCount + 1)), .tooManyOperations),
-            (.transaction(KeyValueTransaction(then: Array(repeating: .get(key: [1]), count: 300))), .tooManyOperations),
+            (
+                .transaction(KeyValueTransaction(then: Array(repeating: .get(key: [1]), count: 10_001))),
+                .tooManyOperations
+            ),
         ]
         for (command, code) in cases {
             #expect(#expect(throws: KeyValueError.self) { try command.encoded() }?.code == code)
@@ -124,7 +127,7 @@ struct KeyValueCodecTests {
             #expect(throws: KeyValueError.self) { _ = try bytes.withUnsafeBytes(decode) }?.code
         }
         func nested(_ level: [UInt8]) -> [UInt8] { [2, 3] + repeatElement(level, count: 20_000).joined() }
-        #expect(code(nested([0, 1, 0, 3]), KeyValueCommand.init(decoding:)) == .tooManyOperations)
+        #expect(code(nested([0, 0, 1, 0, 0, 0, 3]), KeyValueCommand.init(decoding:)) == .tooManyOperations)
         #expect(
             code(nested([0, 0, 0, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0, 3]), KeyValueOutput.init(decoding:))
                 == .tooManyOperations)

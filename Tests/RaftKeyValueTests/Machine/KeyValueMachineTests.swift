@@ -54,7 +54,7 @@ struct KeyValueMachineTests {
 
     @Test("The longest key and value are stored, and a page can begin after that key")
     mutating func longest() throws {
-        let value = [UInt8](repeating: 1, count: KeyValueLimits.valueBytes)
+        let value = [UInt8](repeating: 1, count: KeyValueLimits().requestBytes)
         let keys = [1, 2].map { [UInt8](repeating: $0, count: KeyValueLimits.keyBytes) }
         for key in keys { try store.apply(.put(key: key, value: value)) }
         try store.reload()

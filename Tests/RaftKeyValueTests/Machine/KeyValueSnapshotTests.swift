@@ -27,7 +27,7 @@ struct KeyValueSnapshotTests {
         try store.apply(.grant(5, timeToLive: .seconds(2)))
         try store.apply(.put(key: [97], value: [98], lease: 5))
         let parts: [[UInt8]] = [
-            [4, 0], numbers(900, 160, 800), numbers(1, 2, 10),
+            [5, 0], numbers(900, 160, 800, 3 << 19, 128), numbers(1, 2, 10),
             numbers(2, 0), numbers(1, 1, 2), numbers(0, 1, 5, 2_000_000_000, 2_000_000_000),
             [1, 0, 53, 0, 0, 97], numbers(2, 2, 1, 5, 1, 0), [1, 0, 0, 0, 98], [0, 0, 0, 0, 0],
             [1, 0, 68, 0, 1, 97], numbers(2, 0), numbers(0, 0, 0, 0, 0, 0), [0, 0, 0, 0],
@@ -37,7 +37,7 @@ struct KeyValueSnapshotTests {
 
     @Test("A snapshot of a newer release is reported as such (L13)")
     mutating func newer() throws {
-        let bytes = try [5] + store.snapshotBytes().dropFirst()
+        let bytes = try [6] + store.snapshotBytes().dropFirst()
         #expect(#expect(throws: StorageError.self) { try store.reload(from: bytes) }?.code == .tooNew)
         #expect(store.machine.count == 0)
     }

@@ -128,7 +128,7 @@ struct WorkTests {
                 case .transaction(let result)?: size(.transaction(result))
                 default: 0
                 }
-            try #require(bytes <= command.maximumResultBytes, "\(command)")
+            try #require(bytes <= command.maximumResultBytes(within: KeyValueLimits()), "\(command)")
             total += bytes
         }
         #expect(total > 0)
