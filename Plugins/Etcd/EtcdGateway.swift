@@ -17,6 +17,8 @@ final class EtcdGateway: Gateway {
         var clientURLs: [String] = []
         /// Returns the highest index that another member has applied.
         var appliedIndexOfOthers: @Sendable () -> LogIndex = { .zero }
+        /// Returns the node's metrics.
+        var metrics: @Sendable () async -> EtcdMetrics = { EtcdMetrics(of: "") }
         var limits = Limits()
         /// The hasher, which the servers of all event loops share.
         var passwords = PasswordHasher()

@@ -162,6 +162,8 @@ final class EtcdServer {
         case .deleteRole: try changeAccess(.deleteRole(try call.decode(bytes, as: PBRole.self).role), for: call)
         case .grantPermission: try grantPermission(try call.decode(bytes), for: call)
         case .revokePermission: try revokePermission(try call.decode(bytes), for: call)
+        case .checkHealth, .watchHealth: try reportHealth(of: try call.decode(bytes), to: call)
+        case .metrics: showMetrics(for: call)
         case .version, .health, .healthWithoutAlarm, .localHealth, .live, .ready: showPage(for: call)
         case .watch, .keepAlive: preconditionFailure("the handler of a stream takes its requests")
         }

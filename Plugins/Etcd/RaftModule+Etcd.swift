@@ -21,6 +21,8 @@ extension RaftModule {
             options.progressInterval = try context.duration("progressInterval")
             options.appliedIndexOfOthers = { context.appliedIndexOfOthers }
             options.clientURLs = context.gatewayAddresses.map { $0.url(usingTLS: context.gatewayUsesTLS) }
+            // The task keeps this work off the event loop.
+            options.metrics = { await Task.detached { EtcdMetrics(of: await context.metricsText()) }.value }
             options.tracer = context.tracer
             return EtcdGateway(node, options)
         }

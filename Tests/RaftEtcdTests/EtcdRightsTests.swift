@@ -98,7 +98,7 @@ struct EtcdRightsTests {
 
     /// The pages and probes, which need no user.
     private static let open: Set<RaftEtcd.Method> = [
-        .version, .health, .healthWithoutAlarm, .localHealth, .live, .ready,
+        .version, .health, .healthWithoutAlarm, .localHealth, .live, .ready, .metrics, .checkHealth, .watchHealth,
     ]
 
     @Test(

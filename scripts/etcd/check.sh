@@ -4,7 +4,7 @@
 # usage: scripts/etcd/check.sh [PART...]    by default all parts but `fuzz` and `bursts`, as for `make check-etcd`
 #
 #   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
-#   edges        locks, elections, large messages, users at a member that lags, and other rare cases (`make test-plugins`)
+#   edges        locks, elections, large messages, users at a member that lags, limits, and metrics (`make test-plugins`)
 #   etcd         many more random requests get the same answers as from real etcd, and from model.py, which checks more rights
 #   etcdctl      etcdctl works, also with TLS and roles
 #   snapshots    raftd and real etcd start from each other's snapshot files
@@ -56,6 +56,7 @@ for part; do
         edges)
             $python "$here/edges.py"
             [ "${SYSTEM:-}" = etcd ] || $python "$here/users.py"
+            [ "${SYSTEM:-}" = etcd ] || $python "$here/operating.py"
             ;;
         etcd)
             get_etcd

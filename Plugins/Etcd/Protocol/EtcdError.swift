@@ -88,9 +88,12 @@ struct EtcdError: Error, Equatable {
     var concernsCaller: Bool { self == .noUser || self == .invalidToken || self == .permissionDenied }
 
     /// The error as gRPC for Go prints it. Clients compare the reason for the end of a watch with this.
-    var cancelReason: String {
-        let name = code.name.split(separator: "_").map { "\($0.prefix(1))\($0.dropFirst().lowercased())" }.joined()
-        return "rpc error: code = \(name) desc = \(message)"
+    var cancelReason: String { "rpc error: code = \(Self.nameInGo(ofCode: code.name)) desc = \(message)" }
+
+    /// Returns a code such as `NOT_FOUND` as gRPC for Go writes it: `NotFound`.
+    static func nameInGo(ofCode name: String) -> String {
+        guard name != "CANCELLED" else { return "Canceled" }
+        return name.split(separator: "_").map { "\($0.prefix(1))\($0.dropFirst().lowercased())" }.joined()
     }
 
     /// Translates an error of the node or the state machine.

@@ -11,7 +11,8 @@ enum Method: Int, CaseIterable {
     case authStatus, authenticate, enableAuth, disableAuth
     case addUser, user, users, deleteUser, changePassword, grantRole, revokeRole
     case addRole, permissions, roles, deleteRole, grantPermission, revokePermission
-    case version, health, healthWithoutAlarm, localHealth, live, ready
+    case checkHealth, watchHealth
+    case version, metrics, health, healthWithoutAlarm, localHealth, live, ready
 
     /// The lowest role that may make the call. Txn and Alarm need more for some requests.
     var role: ClientRole {
@@ -28,17 +29,21 @@ enum Method: Int, CaseIterable {
     /// The first ``Call/right`` of the call. It is `root` for most, so that a service which sets none shows nothing.
     var right: KeyValueRight? {
         switch self {
-        // These are frequent, and need not ask whether they are pages.
-        case .range, .put, .delete, .txn: .root
-        case .authenticate: nil
+        case .authenticate, .checkHealth, .watchHealth: nil
         case .keepAlive, .memberList: .anyUser
         default: isPage ? nil : .root
         }
     }
 
-    var isPage: Bool { [.version, .health, .healthWithoutAlarm, .localHealth, .live, .ready].contains(self) }
+    var isPage: Bool {
+        switch self {
+        case .version, .metrics, .health, .healthWithoutAlarm, .localHealth, .live, .ready: true
+        default: false
+        }
+    }
+
     var takesStream: Bool { self == .watch || self == .keepAlive }
-    var givesStream: Bool { takesStream || self == .observe || self == .snapshot }
+    var givesStream: Bool { takesStream || self == .observe || self == .snapshot || self == .watchHealth }
     /// Whether the call may last for any time.
     var isEndless: Bool { givesStream || self == .lock || self == .campaign }
 }
@@ -105,7 +110,13 @@ enum Route {
         ("etcdserverpb.KV/RangeStream", "kv/rangestream", "this server has no RangeStream: use Range with a limit"),
     ]
 
-    private static let grpc = calls.map { (path: Array("/\($0.grpc)".utf8), method: $0.method) }
+    /// All calls of gRPC. Those of its health service have no path in JSON.
+    static let grpcCalls: [(method: Method, grpc: String)] =
+        calls.map { ($0.method, $0.grpc) } + [
+            (.checkHealth, "grpc.health.v1.Health/Check"), (.watchHealth, "grpc.health.v1.Health/Watch"),
+        ]
+
+    private static let grpc = grpcCalls.map { (path: Array("/\($0.grpc)".utf8), method: $0.method) }
     private static let json = Dictionary(
         uniqueKeysWithValues: calls.map { ($0.json[...], $0.method) } + [
             ("kv/lease/revoke", .revoke), ("kv/lease/timetolive", .timeToLive), ("kv/lease/leases", .leases),
@@ -118,7 +129,8 @@ enum Route {
         case .health, .healthWithoutAlarm, .localHealth: "/health"
         case .live: "/livez"
         case .ready: "/readyz"
-        default: calls.first { $0.method == method }?.grpc
+        case .metrics: "/metrics"
+        default: grpcCalls.first { $0.method == method }?.grpc
         }
     }
 
@@ -151,9 +163,10 @@ enum Route {
             let parameters = target.dropFirst(path.count + 1).split(separator: "&")
             if parameters.contains("serializable=true") { return .localHealth }
             return parameters.contains("exclude=NOSPACE") ? .healthWithoutAlarm : .health
-        case "/livez": return .live
-        case "/readyz": return .ready
-        default: throw EtcdError(.notFound, "Not Found")
+        case "/metrics": return .metrics
+        default:
+            guard let probe = Probe(target) else { throw EtcdError(.notFound, "Not Found") }
+            return probe.method
         }
     }
 }

@@ -145,40 +145,6 @@ extension EtcdServer {
             }
         }
     }
-
-    /// Serves `/version`, `/health`, `/livez` and `/readyz`.
-    func showPage(for call: Call) {
-        guard call.method != .version else {
-            return call.finish(
-                page: #"{"etcdserver":"\#(EtcdGateway.version)","etcdcluster":"\#(EtcdGateway.version)"}"#)
-        }
-        let needsLeader = call.method == .health || call.method == .healthWithoutAlarm || call.method == .ready
-        let show = { (problem: String?) in
-            let status = problem == nil ? 200 : 503
-            if call.method == .live || call.method == .ready {
-                call.finish(
-                    page: (problem ?? "ok") + "\n", status: status, contentType: "text/plain; charset=utf-8")
-            } else {
-                call.finish(page: #"{"health":"\#(problem == nil)","reason":"\#(problem ?? "")"}"#, status: status)
-            }
-        }
-        if needsLeader, call.connection.servesOnlyPages { return show(EtcdError.cannotServe.message) }
-        // The first call of a thread comes before that thread knows whether there is a leader.
-        guard node.isKnown else { return node.whenKnown { [self] in showPage(for: call) } }
-        // A probe wants its answer now, and not after the next election.
-        if needsLeader, !node.hasLeader { return show("RAFT NO LEADER") }
-        batches.copyState(linearizable: needsLeader, for: call) { machine in
-            // A member that catches up is alive, and a restart would only delay it.
-            if case .failure(let error) = machine, error != .notCaughtUp {
-                show(error == .noLeader ? "RAFT NO LEADER" : "RANGE ERROR")
-            } else if call.method == .health, (try? machine.get())?.status.isOverLimit == true {
-                // The other probes pass, because clients must still reach a full store to delete keys.
-                show("ALARM NOSPACE")
-            } else {
-                show(nil)
-            }
-        }
-    }
 }
 
 extension RaftStatus {

@@ -72,6 +72,8 @@ final class Call {
     let method: Method
     let format: Format
     let requiresLeader: Bool
+    /// The request to `/livez` or `/readyz`; nil for other calls.
+    let probe: Probe?
     let connection: Connection
     /// The call in the metrics, and its span.
     let metered: GatewayMeter.Call
@@ -129,6 +131,7 @@ final class Call {
         method = known ?? .version
         format = head.isGRPC ? .grpc : method.givesStream ? .jsonLines : .json
         requiresLeader = head.requiresLeader
+        probe = method.isPage ? Probe(head.path) : nil
         caller = connection.credentials.caller(withToken: head.token)
         right = method.right
         deadline = head.timeout.map { now + $0 }
@@ -165,7 +168,10 @@ final class Call {
     func receive(_ bytes: ByteBuffer?, isLast: Bool) {
         if isLast, inputPhase == .arriving { inputPhase = .complete }
         guard !hasEnded else { return }
-        if let bytes { received.append(bytes) }
+        if let bytes {
+            received.append(bytes)
+            if !method.isPage { server.node.meter.addReceived(bytes: bytes.readableBytes) }
+        }
         handleRequests()
     }
 
@@ -284,6 +290,7 @@ final class Call {
     func send(encoded bytes: ByteBuffer) {
         guard !hasEnded else { return }
         addUnsent(bytes.readableBytes)
+        if !method.isPage { server.node.meter.addSent(bytes: bytes.readableBytes) }
         // Small messages of gRPC share a frame. Clients of JSON expect a chunk for each line.
         if format == .grpc, let last = outgoing.indices.last,
             outgoing[last].readableBytes + bytes.readableBytes < 16384
@@ -345,7 +352,7 @@ final class Call {
         // A page such as /health fails with its status alone.
         if let code = failure?.code ?? (httpStatus == 200 ? nil : .unavailable) {
             metered.end(error: code.name, isCausedByClient: code.httpStatus < 500)
-        } else if hasClientLeft, !method.takesStream, method != .observe {
+        } else if hasClientLeft, !method.takesStream, method != .observe, method != .watchHealth {
             metered.end(error: "CANCELLED", isCausedByClient: true)
         } else {
             // Leaving is the usual end of a stream that has no end of its own.

@@ -19,6 +19,7 @@ public final class GatewayMeter: Sendable {
         fileprivate let isTimed: Bool
         fileprivate let tracer: RaftTracer
         fileprivate let counts = Mutex(Counts())
+        fileprivate let started = Atomic<UInt64>(0)
         private let gateway: String
         private let hasSpans: Bool
 
@@ -35,6 +36,7 @@ public final class GatewayMeter: Sendable {
         ///   - traceparent: The W3C header of the request. Without a valid one, the node decides whether to trace.
         ///   - system: The span's `rpc.system.name`, such as `grpc`. By default the name of the gateway.
         public func begin(traceparent: String? = nil, system: String? = nil) -> Call {
+            started.wrappingAdd(1, ordering: .relaxed)
             let isTraced = RaftTracer.isCompiledIn(.critical) && hasSpans
             return Call(
                 method: self, start: MonotonicClock.nanoseconds(),
@@ -85,8 +87,10 @@ public final class GatewayMeter: Sendable {
         init(_ open: OpenSpan) { self.open = open }
     }
 
-    /// The calls of one method that have ended.
+    /// The calls of one method.
     struct Counts: Sendable {
+        fileprivate(set) var started: UInt64 = 0
+        /// The number of calls that have ended.
         private(set) var calls: UInt64 = 0
         private(set) var errors: [String: UInt64] = [:]
         private(set) var durations = RaftHistogram.durations
@@ -100,6 +104,7 @@ public final class GatewayMeter: Sendable {
         }
 
         mutating func add(_ other: Counts) {
+            started &+= other.started
             calls &+= other.calls
             errors.merge(other.errors) { $0 &+ $1 }
             durations.add(other.durations)
@@ -111,6 +116,8 @@ public final class GatewayMeter: Sendable {
 
     let connections = Atomic<Int>(0)
     let watches = Atomic<Int>(0)
+    let receivedBytes = Atomic<Int>(0)
+    let sentBytes = Atomic<Int>(0)
     @usableFromInline let hasBackend: Bool
     private let gateway: String
     private let tracer: RaftTracer
@@ -144,6 +151,19 @@ public final class GatewayMeter: Sendable {
     /// Changes the number of open watches, or of other subscriptions: by 1 when one begins, and by -1 when it ends.
     public func addWatches(_ count: Int) { watches.wrappingAdd(count, ordering: .relaxed) }
 
+    /// Counts the bytes of a request.
+    public func addReceived(bytes: Int) { receivedBytes.wrappingAdd(bytes, ordering: .relaxed) }
+
+    /// Counts the bytes of a reply.
+    public func addSent(bytes: Int) { sentBytes.wrappingAdd(bytes, ordering: .relaxed) }
+
     /// The counts by the name of their method.
-    var counts: [String: Counts] { methods.withLock { $0 }.mapValues { method in method.counts.withLock { $0 } } }
+    var counts: [String: Counts] {
+        methods.withLock { $0 }.mapValues { method in
+            var counts = method.counts.withLock { $0 }
+            // Read last, so that it includes each call that has ended.
+            counts.started = method.started.load(ordering: .relaxed)
+            return counts
+        }
+    }
 }

@@ -54,7 +54,12 @@ final class GatewayMeters: Sendable {
         let watches = all.reduce(0) { $0 &+ $1.watches.load(ordering: .relaxed) }
         if withConnections { report.add(.gatewayConnections, UInt64(clamping: connections), labels: name) }
         report.add(.gatewayWatches, UInt64(clamping: watches), labels: name)
+        let received = all.reduce(0) { $0 &+ $1.receivedBytes.load(ordering: .relaxed) }
+        let sent = all.reduce(0) { $0 &+ $1.sentBytes.load(ordering: .relaxed) }
+        if received > 0 { report.add(.gatewayReceivedBytes, UInt64(received), labels: name) }
+        if sent > 0 { report.add(.gatewaySentBytes, UInt64(sent), labels: name) }
         for (method, counts) in counts.sorted(by: { $0.key < $1.key }) {
+            report.add(.gatewayCallsStarted, counts.started, labels: name, method)
             report.add(.gatewayCalls, counts.calls, labels: name, method)
             for (code, count) in counts.errors.sorted(by: { $0.key < $1.key }) {
                 report.add(.gatewayErrors, count, labels: name, method, code)

@@ -1,6 +1,7 @@
 public import RaftCore
 public import RaftMembership
 package import RaftNetwork
+import RaftService
 public import RaftTracing
 
 /// The settings of a module, and the node that it is a part of.
@@ -19,6 +20,8 @@ public struct ModuleContext: Sendable {
     var gatewayCertificates: [String: Certificates] = [:]
     /// The meters of this gateway; nil for other modules, and while settings are only checked.
     var meters: GatewayMeters?
+    /// The metrics of the node; nil for modules other than gateways.
+    var metrics: NodeMetrics?
     package let configuration: NodeConfiguration
     /// The decision whether this gateway is open; nil for other modules.
     var availability: GatewayAvailability?
@@ -64,6 +67,9 @@ public struct ModuleContext: Sendable {
     /// With it, a gateway can tell whether a request waits for this node or for the whole cluster. Zero if no other
     /// member answers, and for other modules.
     public var appliedIndexOfOthers: LogIndex { availability?.appliedIndexOfOthers ?? .zero }
+
+    /// Returns all metrics of the node in Prometheus' text format; empty for modules other than gateways.
+    public func metricsText() async -> String { await metrics?.texts.get() ?? "" }
 
     /// Returns the directory of this node's data (`node.data`).
     /// - Throws: An error that names the setting, when it is not given.

@@ -138,6 +138,7 @@ package final class DaemonNode: Service {
             if servers.metrics == nil { servers.metrics = try await listenForMetrics(context, threads: threads) }
             try await raftService.clients.start(
                 listening: configuration.clientsListen.map { try RaftAddress($0) }, inherited: inherited.clients)
+            context.metrics = raftService.metrics
             try await servers.gateways.open(for: raft, context, registry: registry, inherited: inherited.gateways)
             servers.metrics?.serve(MetricsSource(raftService, of: raft))
             servers.gateways.publishMetrics(in: raftService.metrics)

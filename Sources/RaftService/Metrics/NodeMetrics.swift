@@ -20,7 +20,7 @@ package final class NodeMetrics: Sendable {
     let clients: ClientTally
     package let reports: SharedReport<RaftMetrics, MetricReport>
     /// The metrics in the text format of Prometheus.
-    let texts: SharedReport<MetricReport, String>
+    package let texts: SharedReport<MetricReport, String>
     /// The node's status for clients.
     let status: SharedReport<RaftStatus, RaftStatus>
     package let health: HealthMonitor

@@ -19,6 +19,15 @@ extension Metric {
     package static let gatewayWatches = Metric(
         "raft_gateway_watches", .gauge, in: "watches", labels: ["gateway"], from: .node,
         meaning: "Open watches of a gateway's clients")
+    package static let gatewayReceivedBytes = Metric(
+        "raft_gateway_received_bytes_total", .counter, in: "bytes", labels: ["gateway"], from: .node,
+        meaning: "Size of the requests to a gateway; missing until it has counted some")
+    package static let gatewaySentBytes = Metric(
+        "raft_gateway_sent_bytes_total", .counter, in: "bytes", labels: ["gateway"], from: .node,
+        meaning: "Size of the replies of a gateway; missing until it has counted some")
+    package static let gatewayCallsStarted = Metric(
+        "raft_gateway_calls_started_total", .counter, in: "calls", labels: ["gateway", "method"], from: .node,
+        meaning: "Calls of a gateway that have begun")
     package static let gatewayCalls = Metric(
         "raft_gateway_calls_total", .counter, in: "calls", labels: ["gateway", "method"], from: .node,
         meaning: "Calls of a gateway that have ended, with or without an error")

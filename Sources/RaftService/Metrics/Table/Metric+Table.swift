@@ -13,7 +13,8 @@ extension Metric {
         inboxDropped, transportSent, transportReceived, transportDropped, transportWrites, transportSentBytes,
         transportReceivedBytes, transportConnections,
         cpuTime, residentMemory, openDescriptors, maximumDescriptors,
-        gatewayConnections, gatewayWatches, gatewayCalls, gatewayErrors, gatewayCallTime,
+        gatewayConnections, gatewayWatches, gatewayCallsStarted, gatewayCalls, gatewayErrors, gatewayCallTime,
+        gatewayReceivedBytes, gatewaySentBytes,
         clientConnections, clientConnectionsAccepted, clientConnectionsRefused, clientRequests, clientRequestsRelayed,
         traceRecordsDropped, certificateExpiry,
     ]

@@ -1,0 +1,108 @@
+#if Etcd
+import RaftCore
+import RaftKeyValue
+import RaftMembership
+import SwiftProtobuf
+
+extension EtcdServer {
+    // MARK: Probes
+
+    /// Serves `/version`, `/health`, `/livez` and `/readyz`.
+    func showPage(for call: Call) {
+        guard call.method != .version else {
+            return call.finish(
+                page: #"{"etcdserver":"\#(EtcdGateway.version)","etcdcluster":"\#(EtcdGateway.version)"}"#)
+        }
+        // The first call of a thread comes before that thread knows whether there is a leader.
+        guard node.isKnown else { return node.whenKnown { [self] in showPage(for: call) } }
+        if let probe = call.probe { return run(probe, for: call) }
+        checkRead(linearizable: call.method != .localHealth, for: call) { problem in
+            call.finish(
+                page: #"{"health":"\#(problem == nil)","reason":"\#(problem ?? "")"}"#,
+                status: problem == nil ? 200 : 503)
+        }
+    }
+
+    private func run(_ probe: Probe, from index: Int = 0, problems: [Probe.Check: String] = [:], for call: Call) {
+        guard index < probe.checks.count, !call.hasEnded else { return probe.finish(call, problems: problems) }
+        let check = probe.checks[index]
+        let next = { [self] (problem: String?) in
+            var problems = problems
+            problems[check] = problem
+            run(probe, from: index + 1, problems: problems, for: call)
+        }
+        switch check {
+        case .serializableRead: checkRead(linearizable: false, for: call, then: next)
+        case .linearizableRead: checkRead(linearizable: true, for: call, then: next)
+        case .nonLearner:
+            guard call.connection.hold(1024, for: .reads) else { return call.fail(EtcdError.tooManyRequests) }
+            node.status { status in
+                call.connection.release(1024, for: .reads)
+                next(status.membership.isVoter(status.node) ? nil : "this member does not vote")
+            }
+        case .dataCorruption:
+            collectMetrics(for: call) { next($0.stateDiffers ? "members differ: run raftctl verify" : nil) }
+        }
+    }
+
+    /// Passes on why a read fails, or nil.
+    private func checkRead(linearizable: Bool, for call: Call, then: @escaping (String?) -> Void) {
+        if linearizable, call.connection.servesOnlyPages { return then(EtcdError.cannotServe.message) }
+        // A probe wants its answer now, and not after the next election.
+        if linearizable, !node.hasLeader { return then("RAFT NO LEADER") }
+        batches.copyState(linearizable: linearizable, for: call) { machine in
+            // A member that catches up is alive, and a restart would only delay it.
+            if case .failure(let error) = machine, error != .notCaughtUp {
+                then(error == .noLeader ? "RAFT NO LEADER" : "RANGE ERROR")
+            } else if call.method == .health, (try? machine.get())?.status.isOverLimit == true {
+                // The other probes pass, because clients must still reach a full store to delete keys.
+                then("ALARM NOSPACE")
+            } else {
+                then(nil)
+            }
+        }
+    }
+
+    /// Serves `grpc.health.v1.Health`. As in etcd, the only service has the empty name, and needs no leader.
+    func reportHealth(of service: PBName, to call: Call) throws {
+        let reply = PBHealthReply.with { $0.status = service.name.isEmpty ? .serving : .serviceUnknown }
+        guard call.method == .watchHealth else {
+            guard service.name.isEmpty else { throw EtcdError(.notFound, "unknown service") }
+            return call.finish(with: reply)
+        }
+        if service.name.isEmpty { call.handler = HealthWatch(call) }
+        call.send(reply)
+    }
+
+    // MARK: Metrics
+
+    func showMetrics(for call: Call) {
+        collectMetrics(for: call) { metrics in
+            guard call.connection.hasRoom else { return call.fail(EtcdError.tooManyRequests) }
+            call.finish(page: metrics.page, contentType: "text/plain; version=0.0.4; charset=utf-8")
+        }
+    }
+
+    private func collectMetrics(for call: Call, then: @escaping (EtcdMetrics) -> Void) {
+        // About the memory of a report while it is translated.
+        let bytes = 512 << 10
+        guard call.connection.hold(bytes, for: .reads) else { return call.fail(EtcdError.tooManyRequests) }
+        node.run { [metrics = options.metrics] _ in
+            await metrics()
+        } then: { result in
+            call.connection.release(bytes, for: .reads)
+            do { then(try result.get()) } catch { call.fail(error) }
+        }
+    }
+}
+
+/// Tells a client that watches the health when the gateway closes.
+private final class HealthWatch: CallHandler {
+    private let call: Call
+
+    init(_ call: Call) { self.call = call }
+
+    func connectionWillClose() { call.send(PBHealthReply.with { $0.status = .notServing }) }
+    func callEnded() {}
+}
+#endif

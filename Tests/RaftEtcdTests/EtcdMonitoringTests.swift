@@ -1,0 +1,85 @@
+#if Etcd
+import NIOCore
+import NIOEmbedded
+import RaftCore
+import RaftTesting
+import SwiftProtobuf
+import Testing
+
+@testable import RaftEtcd
+
+@Suite("The metrics and probes of etcd's API")
+struct EtcdMonitoringTests {
+    @Test("Series get etcd's names and labels, and no value is invented")
+    func translation() {
+        let page = EtcdMetrics(
+            of: """
+                # TYPE raft_leader gauge
+                raft_leader 3
+                raft_role{role="follower"} 1
+                raft_role{role="leader"} 0
+                raft_proposals_rejected_total 2
+                raft_proposals_unknown_total 3
+                raft_peer_round_trip_seconds_bucket{peer="26",le="+Inf"} 4
+                raft_gateway_watches{gateway="other"} 9
+                raft_gateway_calls_total{gateway="etcd",method="/health"} 9
+                raft_gateway_calls_total{gateway="etcd",method="etcdserverpb.Watch/Watch"} 7
+                raft_gateway_errors_total{gateway="etcd",method="etcdserverpb.Watch/Watch",code="NOT_FOUND"} 2
+                """
+        ).page
+        let watch = #"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#
+        let expected = """
+            etcd_network_peer_round_trip_time_seconds_bucket{To="1a",le="+Inf"} 4
+            etcd_server_has_leader 1
+            etcd_server_is_leader 0
+            etcd_server_proposals_failed_total 5
+            grpc_server_handled_total{grpc_code="OK",\(watch)} 5
+            grpc_server_handled_total{grpc_code="NotFound",\(watch)} 2
+            """
+        #expect(page.split(separator: "\n").filter { $0.first != "#" }.joined(separator: "\n") == expected)
+    }
+
+    @Test(
+        "Pages need no user, and a closed gateway fails only the checks that need the cluster",
+        arguments: [
+            ("/metrics", 200, 200, "etcd_server_has_leader 0"), ("/livez/serializable_read", 200, 200, "ok"),
+            ("/readyz/linearizable_read", 200, 503, "[-]linearizable_read failed"),
+            ("/readyz", 200, 503, "[+]serializable_read ok"), ("/readyz/non_learner", 200, 200, "ok"),
+            ("/readyz?exclude=linearizable_read&verbose", 200, 200, "[+]non_learner ok\nok"),
+            ("/readyz/data_corruption", 503, 503, "raftctl verify"), ("/livez/non_learner", 404, 503, "message"),
+        ])
+    func pages(path: String, open: Int, closed: Int, text: String) throws {
+        let metrics = EtcdMetrics(of: "raft_leader 0\nraft_state_differs 1")
+        try EmbeddedGateway.run(with: { $0.metrics = { metrics } }) { gateway, _ in
+            try gateway.addUsers()
+            let get = { try gateway.connect(as: .read, http2: false).send("GET \(path) HTTP/1.1\r\n\r\n") }
+            #expect(try get().hasPrefix("HTTP/1.1 \(open)"))
+            gateway.isClosed = true
+            let answer = try get()
+            #expect(answer.hasPrefix("HTTP/1.1 \(closed)") && answer.contains(text), "\(answer)")
+        }
+    }
+
+    @Test("The health service of gRPC needs no user, and tells when the gateway closes")
+    func health() throws {
+        try EmbeddedGateway.run { gateway, client in
+            try gateway.addUsers()
+            func open(_ method: String, service: String = "") throws -> ClientStream {
+                let headers = [":path": "/grpc.health.v1.Health/" + method]
+                return try client.open("", PBName.with { $0.name = service }, headers: headers)
+            }
+            func states(of stream: ClientStream) throws -> [PBHealthReply.Status] {
+                try stream.replies(as: PBHealthReply.self).map(\.status)
+            }
+            #expect(try states(of: open("Check")) == [.serving])
+            #expect(try open("Check", service: "x").failure?.code == .notFound)
+            #expect(try states(of: open("Watch", service: "x")) == [.serviceUnknown])
+            let watch = try open("Watch")
+            gateway.advance(by: .seconds(60))
+            #expect(try states(of: watch) == [.serving] && !watch.hasEnded)
+            client.socket.pipeline.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+            #expect(try states(of: watch) == [.notServing])
+        }
+    }
+}
+#endif

@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+"""Checks the highest limits of requests on three members, and the series that etcd's dashboard and alerts read."""
+import queue, urllib.request
+from api import Refused, connect
+from cluster import NODES, EtcdCluster
+
+SERIES = """
+etcd_server_has_leader etcd_server_is_leader etcd_server_leader_changes_seen_total etcd_server_quota_backend_bytes
+etcd_server_proposals_committed_total etcd_server_proposals_applied_total etcd_server_proposals_pending
+etcd_server_proposals_failed_total etcd_mvcc_db_total_size_in_bytes etcd_mvcc_db_total_size_in_use_in_bytes
+etcd_disk_wal_fsync_duration_seconds_bucket etcd_network_peer_round_trip_time_seconds_bucket
+etcd_network_peer_sent_bytes_total etcd_network_peer_received_bytes_total etcd_network_peer_sent_failures_total
+etcd_network_client_grpc_sent_bytes_total etcd_network_client_grpc_received_bytes_total etcd_debugging_mvcc_watcher_total
+etcd_debugging_mvcc_keys_total etcd_debugging_mvcc_current_revision etcd_debugging_mvcc_compact_revision
+grpc_server_started_total grpc_server_handled_total grpc_server_handling_seconds_bucket process_start_time_seconds
+process_cpu_seconds_total process_resident_memory_bytes process_open_fds process_max_fds""".split()
+LARGE = {"key": b"large", "value": bytes((10 << 20) - 100), "prev_kv": True}
+WIDE = {"success": [{"request_put": {"key": b"k%d" % number}} for number in range(10_000)]}
+
+
+class LargeCluster(EtcdCluster):
+    """A cluster whose nodes accept large commands, except the one that is `forgotten`."""
+    forgotten = None
+
+    def write_settings(self, node, settings):
+        raft = {"maximumCommandBytes": "4MiB" if node == self.forgotten else "12MiB"}
+        return super().write_settings(node, {**settings, "raft": raft})
+
+
+def client(node, scheme="grpc"): return connect(f"{scheme}://{cluster.addresses[node]}", timeout=60)
+
+
+def refusal(node, method, request):
+    try:
+        client(node).call(method, request)
+    except Refused as error:
+        return error.args[1].removeprefix("etcdserver: ")
+
+
+def metrics(node):
+    page = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(cluster.urls[node] + "/metrics").read()
+    return {line.split()[0]: float(line.split()[1]) for line in page.decode().splitlines() if line[0] != "#"}
+
+
+def expect(what, found, expected):
+    assert found == expected, f"{what}: expected {expected}, but got {found}"
+    print("ok:", what)
+
+
+with LargeCluster() as cluster:
+    leader = cluster.leader()
+    follower, absent = (node for node in NODES if node != leader)
+    expect("the defaults are etcd's", [refusal(follower, "Put", LARGE), refusal(follower, "Txn", WIDE)],
+           ["request is too large", "too many operations in txn request"])
+    cluster.kill(absent)
+    cluster.must("store", "limits", "--request-size", "10MiB", "--operations", "10000")
+    watcher, replies = client(follower), queue.Queue()
+    watcher.watch({"key": b"large", "prev_kv": True}, replies)
+    replies.get(timeout=60)
+    for scheme in "grpc", "http":
+        reply = client(follower, scheme).call("Txn", {"success": [{"request_put": LARGE}]})
+        event = replies.get(timeout=60)["events"][0]
+        expect(f"{scheme}: 10 MiB reach a watch through a follower", event["kv"]["value"] == LARGE["value"], True)
+        expect(f"{scheme}: a follower takes 10,000 operations", len(client(follower, scheme).call("Txn", WIDE)["responses"]), 10_000)
+    expect("previous values are whole", [len(each["prev_kv"]["value"]) for each in (event, reply["responses"][0]["response_put"])],
+           [len(LARGE["value"])] * 2)
+
+    cluster.must("compact")
+    cluster.forgotten = absent
+    cluster.start(absent)
+    leader = cluster.leader()
+    expect("a member catches up with the value", client(absent).call("Range", {"key": b"large"})["kvs"][0]["value"] == LARGE["value"], True)
+    expect("and with the limits", refusal(absent, "Txn", WIDE), None)
+    expect("a node names its own limit", "raft.maximumCommandBytes" in refusal(absent, "Put", LARGE), True)
+    cluster.must("verify")
+
+    leader = cluster.leader()
+    pages = [metrics(node) for node in NODES]
+    expect("the leader has all series", {name.partition("{")[0] for name in pages[leader]} & {*SERIES}, {*SERIES})
+    expect("one member leads", [page["etcd_server_is_leader"] for page in pages], [node == leader for node in NODES])
+    page, labels = pages[follower], 'grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"'
+    expect("an open stream is started, and not handled",
+           [page["grpc_server_started_total{%s}" % labels], page['grpc_server_handled_total{grpc_code="OK",%s}' % labels]], [1, 0])
+    expect("traffic is counted", [page[f"etcd_network_client_grpc_{way}_bytes_total"] > 20 << 20 for way in ("sent", "received")], [True] * 2)
