@@ -286,7 +286,7 @@ class GRPCClient:
     def __init__(self, address, timeout=20, token=None):
         import grpc  # Debian: python3-grpcio
         options = {"enable_http_proxy": 0, "use_local_subchannel_pool": 1, "initial_reconnect_backoff_ms": 100,
-                   "max_reconnect_backoff_ms": 200}
+                   "max_reconnect_backoff_ms": 200, "max_receive_message_length": 32 << 20}
         self.channel = grpc.insecure_channel(address, [("grpc." + name, value) for name, value in options.items()])
         self.grpc, self.timeout, self.stream = grpc, timeout, None
         self.metadata = [("token", token)] if token else []
