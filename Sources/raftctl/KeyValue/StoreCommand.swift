@@ -66,7 +66,7 @@ struct StoreCommand: AsyncParsableCommand {
             help: ArgumentHelp("The size of a value, and of a request to a gateway: up to 10MiB.", valueName: "bytes"))
         var requestSize: Limit<ByteCountText>?
 
-        @Option(help: ArgumentHelp("The operations in a list of a transaction: up to 10000.", valueName: "count"))
+        @Option(help: ArgumentHelp("The operations in a list of a transaction: up to 10000.", valueName: "number"))
         var operations: Int?
 
         func run() async throws {
@@ -77,7 +77,7 @@ struct StoreCommand: AsyncParsableCommand {
                 if let size { limits.sizeBytes = size.value?.bytes ?? 0 }
                 if let historyAge { limits.historyAge = historyAge.value?.duration ?? .zero }
                 if let historySize { limits.historyBytes = historySize.value?.bytes ?? 0 }
-                if let requestSize { limits.requestBytes = requestSize.value?.bytes ?? 0 }
+                if let requestSize { limits.requestBytes = requestSize.value?.bytes ?? KeyValueLimits.valueBytes }
                 if let operations { limits.operations = operations }
                 _ = try await calls.apply(.setLimits(limits))
                 return limits
