@@ -68,7 +68,7 @@ struct TailTests {
         #expect(DiskCounters(of: 0xFE01, in: text) == nil)
     }
 
-    @Test("Processor time is given for each operation, and bytes to disk for each write and node")
+    @Test("CPU time is given for each operation, and bytes to disk for each write and node")
     func costs() throws {
         let line = try run().json.line()
         for field in [#""cpu_us":500,"#, #""disk_bytes":600,"#, #""keys":10,"#] { #expect(line.contains(field)) }

@@ -217,7 +217,7 @@ def attack(kind, address, dice, end, tally):
                         pass
                 if now() > end:
                     return
-            # Without this wait, large requests pile up. That only shows that a host has finite processor time.
+            # Without this wait, large requests pile up. That only shows that a host has finite CPU time.
             connection.settimeout(0.05 if len(piece) < 50_000 else 3)
             while connection.recv(1 << 20) and now() < end:
                 connection.settimeout(0.05)

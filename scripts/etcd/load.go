@@ -63,7 +63,7 @@ func connect(count int, addresses []string) (connections []*etcd.Client) {
 	return connections
 }
 
-// Returns the processor time that all members have used, in microseconds.
+// Returns the CPU time that all members have used, in microseconds.
 func processorTime() (total float64) {
 	for _, pid := range strings.Split(*pids, ",") {
 		data, err := os.ReadFile("/proc/" + pid + "/stat")

@@ -130,7 +130,7 @@ extension RaftError {
     static let quorumShort = RaftError(
         .diskFull,
         "nothing was appended: too many voters are short of room on their disks, so only commands that free room are "
-            + "accepted; delete data, or enlarge the disks")
+            + "accepted; delete data in small parts, or enlarge the disks")
 
     static let coveredBySnapshot = RaftError(
         .unknown, "a snapshot from the next leader has replaced the command's entry: it may or may not be applied")

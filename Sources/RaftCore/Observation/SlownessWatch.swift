@@ -205,7 +205,7 @@ extension SlownessWatch.Finding {
             tracer.warning(
                 .nodeSlow,
                 "node \(node) runs \(time) late: its host is overloaded or pauses, or its state machine blocks it; "
-                    + "give it more processor time, or raise raft.election on all nodes",
+                    + "give it more CPU time, or raise raft.election on all nodes",
                 fields: [.peer(node.rawValue)])
         case .roundTrip(let peer):
             tracer.warning(

@@ -142,7 +142,7 @@ final class WriteAheadLog: @unchecked Sendable {
     /// Drops the file from the page cache. Call it after the file was created or read.
     ///
     /// Large reads and writes leave pages of up to 2 MiB there. For each small write, the kernel would then visit all
-    /// blocks of such a page, which takes a fifth of the processor time of a commit.
+    /// blocks of such a page, which takes a fifth of the CPU time of a commit.
     func dropCachedPages() { Platform.dropCachedPages(of: file.number, from: 0, count: 0) }
 
     /// Allows the blocks of all records up to `number` to be used again.

@@ -75,9 +75,9 @@ struct BenchResult: Sendable {
             "  operations  \(measurement.operationsPerSecond.grouped)/s\(planned), errors \(measurement.errors)"
                 + (measurement.firstError.map { ": \($0)" } ?? ""),
             "  latency     \(latency.joined(separator: ", "))",
-            "  usage       \(usage.processorSeconds.tenths) s processor time, \((usage.residentBytes ?? 0) >> 20) MiB, "
+            "  usage       \(usage.processorSeconds.tenths) s CPU time, \((usage.residentBytes ?? 0) >> 20) MiB, "
                 + (usage.disk.map { "\($0.flushes) fsyncs" } ?? "fsyncs not counted"),
-            "  each        \(measurement.processorMicroseconds.tenths) µs processor time"
+            "  each        \(measurement.processorMicroseconds.tenths) µs CPU time"
                 + (diskBytes.map { ", \($0.grouped) bytes to the disk of each node for a write" } ?? ""),
         ]
         if let steal = usage.steal, steal >= 0.01 {

@@ -10,7 +10,7 @@ import Foundation
 /// read    = client round trip + peer round trip, which confirms that the leader is still leader (§8)
 /// limit   = the lower of
 ///           batch / (share of writes × write + share of reads × read)
-///           1 / (mailbox + copies), the processor time of one operation
+///           1 / (mailbox + copies), the CPU time of one operation
 /// ```
 ///
 /// - client round trip: a request with the batch's bytes over a socket, and a small response. 0 in one process.
@@ -45,7 +45,7 @@ struct Limit: Sendable {
         limit.parts["batch_operations"] = Double(batch)
         limit.parts["batch_bytes"] = Double(bytes)
 
-        // The processor time of an operation.
+        // The CPU time of an operation.
         let mailbox = await MailboxProbe(clients: parameters.clients, size: parameters.size, nodes: parameters.nodes)
             .run(seconds: seconds)
         limit.parts["mailbox_ops_s"] = mailbox

@@ -2,7 +2,7 @@ import RaftPlatform
 
 /// The resources that were used during a measurement.
 struct Usage: Hashable, Sendable {
-    /// The processor time of this process and its children, in seconds.
+    /// The CPU time of this process and its children, in seconds.
     var processorSeconds: Double
     var residentBytes: UInt64?
     /// The work of the disk for all processes, or nil if the system does not count it.
@@ -14,7 +14,7 @@ struct Usage: Hashable, Sendable {
     ///
     /// - Parameters:
     ///   - directory: A directory on the disk whose work is counted.
-    ///   - children: Processes whose processor time is included.
+    ///   - children: Processes whose CPU time is included.
     ///   - process: The process whose memory is measured.
     static func measure(
         in directory: WorkDirectory, children: [pid_t], memoryOf process: pid_t = getpid(),
@@ -46,7 +46,7 @@ struct Measurement: Sendable {
 
     var operationsPerSecond: Double { Double(latency.count) / seconds }
 
-    /// The processor time of all nodes and clients for one operation, in microseconds.
+    /// The CPU time of all nodes and clients for one operation, in microseconds.
     var processorMicroseconds: Double { usage.processorSeconds * 1e6 / Double(latency.count) }
 
     /// The 99th percentile of the latency, in milliseconds.

@@ -8,7 +8,7 @@ import RaftPlatform
 /// The clients of a cluster of processes.
 ///
 /// They share one event loop and a few connections. Each response starts the next request on the same thread, so that
-/// the clients need little processor time. Use an object only on its event loop.
+/// the clients need little CPU time. Use an object only on its event loop.
 final class LoadGenerator {
     /// The results of a load.
     struct Outcome: Sendable {
@@ -127,7 +127,7 @@ final class LoadGenerator {
 
     /// Starts the operations that are due, and sets one timer for the others.
     ///
-    /// A timer for each operation would take much processor time from the nodes. So an operation starts up to 250 µs
+    /// A timer for each operation would take much CPU time from the nodes. So an operation starts up to 250 µs
     /// late, which counts as its latency.
     private func startWaitingClients() {
         let now = MonotonicClock.nanoseconds()
