@@ -50,8 +50,8 @@ final class EtcdServer {
     // MARK: Connections
 
     @discardableResult
-    func accept(_ channel: any Channel, as role: ClientRole, usesTLS: Bool = false) throws -> Connection {
-        let connection = Connection(channel, role: role, usesTLS: usesTLS, in: self)
+    func accept(_ channel: any Channel, as role: ClientRole, hasCertificate: Bool = false) throws -> Connection {
+        let connection = Connection(channel, role: role, hasCertificate: hasCertificate, in: self)
         try connection.start()
         let id = ObjectIdentifier(connection)
         connections[id] = connection
