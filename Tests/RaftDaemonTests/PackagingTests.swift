@@ -41,7 +41,11 @@ struct PackagingTests {
 
     @Test("The settings for Compose are accepted, with the node's id from the environment")
     func compose() throws {
-        let configuration = try load(Article("packaging/compose/node.yaml").text, environment: ["RAFTD_NODE_ID": "2"])
+        // The real gateway needs a trait.
+        let registry = try builtins(
+            .gateway("etcd", machine: KeyValueMachine.self) { _, _ in throw CancellationError() })
+        let configuration = try load(
+            Article("packaging/compose/node.yaml").text, environment: ["RAFTD_NODE_ID": "2"], registry: registry)
         #expect(configuration.id == 2 && configuration.members.count == 3)
     }
 }
