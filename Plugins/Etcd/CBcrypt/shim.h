@@ -1,5 +1,4 @@
 #include <crypt.h>
-#include <sched.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,11 +19,4 @@ static inline bool raft_bcrypt(const char *password, const char *setting, unsign
     if (isValid) memcpy(hash, result, RAFT_BCRYPT_HASH_BYTES);
     free(memory);
     return isValid;
-}
-
-/// Lets the calling thread run only when no other one wants the CPU. This cannot be undone.
-static inline void raft_use_idle_priority(void) {
-    const int idle = 5;  // SCHED_IDLE, which glibc hides without _GNU_SOURCE.
-    const struct sched_param parameters = {0};
-    sched_setscheduler(0, idle, &parameters);
 }

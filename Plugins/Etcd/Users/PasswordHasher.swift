@@ -5,13 +5,9 @@ import NIOCore
 import RaftCore
 import Synchronization
 
-#if canImport(Glibc)
-import Glibc
-#endif
-
 /// Hashes and checks passwords with bcrypt, one at a time for all event loops. Connections take turns.
 ///
-/// A hash takes about 60 ms of CPU, and a client needs no right to ask for one. So it gets only idle CPU at first.
+/// A hash takes about 60 ms of CPU, and a client needs no right to ask for one. So all share one thread.
 final class PasswordHasher: Sendable {
     /// The work for one call. It is skipped if the call has ended before its turn.
     private final class Job: CallHandler, Sendable {
@@ -27,12 +23,8 @@ final class PasswordHasher: Sendable {
         func callEnded() { isWanted.store(false, ordering: .relaxed) }
     }
 
-    /// The time for which a job waits for idle CPU. Then it takes its share, so that logins work on a busy host too.
-    private static var idleTimeout: DispatchTimeInterval { .milliseconds(500) }
-
     private let offload: @Sendable (@escaping @Sendable () -> Void) -> Void
     private let jobs = Mutex(FairQueue<ObjectIdentifier, Job>())
-    private let idleThread = IdleThread()
 
     /// - Parameter offload: Runs work on the hasher's thread, in order. Tests replace it.
     init(offload: (@Sendable (@escaping @Sendable () -> Void) -> Void)? = nil) {
@@ -103,44 +95,7 @@ final class PasswordHasher: Sendable {
     private func runNext() {
         guard let job = jobs.withLock({ $0.popFirst() }) else { return }
         guard job.isWanted.load(ordering: .relaxed) else { return job.promise.succeed(nil) }
-        job.promise.succeed(idleThread.run(job.work, until: .now() + Self.idleTimeout) ?? job.work())
-    }
-}
-
-/// At most one thread with the lowest priority. It holds no lock while it works, because it may not run for long.
-private final class IdleThread: Sendable {
-    private let isFree = DispatchSemaphore(value: 1)
-    private let work = Mutex<(@Sendable () -> [UInt8]?)?>(nil)
-    private let result = Mutex<[UInt8]?>(nil)
-
-    /// Waits for the result of `body`; nil if it is not there in time. Only one thread may call this at a time.
-    func run(_ body: @escaping @Sendable () -> [UInt8]?, until deadline: DispatchTime) -> [UInt8]? {
-        guard isFree.wait(timeout: deadline) == .success else { return nil }
-        work.withLock { $0 = body }
-        // A thread of Dispatch would keep the priority for other work.
-        var thread = pthread_t()
-        let argument = Unmanaged.passRetained(self)
-        let start: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
-            if let argument { Unmanaged<IdleThread>.fromOpaque(argument).takeRetainedValue().main() }
-            return nil
-        }
-        guard pthread_create(&thread, nil, start, argument.toOpaque()) == 0 else {
-            argument.release()
-            isFree.signal()
-            return nil
-        }
-        pthread_detach(thread)
-        guard isFree.wait(timeout: deadline) == .success else { return nil }
-        defer { isFree.signal() }
-        return result.withLock { $0 }
-    }
-
-    private func main() {
-        let body = work.withLock { $0.take() }
-        raft_use_idle_priority()
-        let hash = body?()
-        result.withLock { $0 = hash }
-        isFree.signal()
+        job.promise.succeed(job.work())
     }
 }
 #endif
