@@ -23,7 +23,7 @@ extension KeyValueCommand {
 
     /// The largest size of the items in the command's output, as ``KeyValueLimits`` counts it; 0 if it has none.
     ///
-    /// With values from a time with higher limits, the bound is ``KeyValueLimits/resultBytes`` instead.
+    /// With values from a time with raised limits, the bound is ``KeyValueLimits/resultBytes`` instead.
     public func maximumResultBytes(within limits: KeyValueLimits) -> Int {
         let bytes =
             switch self {
@@ -78,6 +78,8 @@ extension KeySpan {
 
     fileprivate func maximumBytes(withValues: Bool, within limits: KeyValueLimits) -> Int {
         guard isSingleKey else { return limits.resultBytes }
-        return KeyValueLimits.versionOverhead + key.count + (withValues ? limits.requestBytes : 0)
+        // Values stay when the limit is lowered.
+        let valueBytes = max(limits.requestBytes, KeyValueLimits().requestBytes)
+        return KeyValueLimits.versionOverhead + key.count + (withValues ? valueBytes : 0)
     }
 }

@@ -134,6 +134,14 @@ struct WorkTests {
         #expect(total > 0)
     }
 
+    @Test("The bound of an output covers values from before the size of a request was lowered")
+    func loweredLimit() {
+        var limits = KeyValueLimits()
+        limits.requestBytes = 64 << 10
+        let command = KeyValueCommand.delete(DeleteRequest(.key([1]), returnsPrevious: true))
+        #expect(command.maximumResultBytes(within: limits) > KeyValueLimits().requestBytes)
+    }
+
     @Test("Too many keys for one command are deleted in parts")
     mutating func parts() async throws {
         let count = KeyValueLimits.deletedKeys + 1
