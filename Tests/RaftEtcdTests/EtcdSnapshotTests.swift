@@ -86,7 +86,9 @@ struct EtcdSnapshotTests {
         let roles = [KeyValueRole(name: "r", permissions: permissions)]
         var machine = KeyValueMachine()
         machine.access = try KeyValueAccess(isEnabled: isEnabled, revision: 300, users: users, roles: roles)
-        let copy = try #require(try read(file(buckets: SnapshotExport.buckets(of: machine)))).state.access
+        let (store, notes) = try #require(try read(file(buckets: SnapshotExport.buckets(of: machine))))
+        #expect(notes.filter { $0.contains("cannot log in") }.map { $0.contains("root") } == [true])
+        let copy = store.access
         #expect(copy.isEnabled == isEnabled && copy.revision == 300 && copy.users == users && copy.roles == roles)
     }
 

@@ -155,6 +155,11 @@ struct SnapshotImport {
             let hash = stored.options.noPassword ? [] : [UInt8](stored.password)
             let user = KeyValueUser(name: stored.name, passwordHash: hash, roles: stored.roles)
             if fits("user \(Self.quoted([UInt8](name)))", users: [user]) { users.append(user) }
+            if !hash.isEmpty, !PasswordHasher.isValid(hash), warnings.count < Self.namedProblems {
+                warnings.append(
+                    "user \(Self.quoted([UInt8](name))) cannot log in, because its hash is not bcrypt with a cost of "
+                        + "at most 16; set its password again")
+            }
         }
         var roles: [KeyValueRole] = []
         try file.readBackwards(bucket: "authRoles") { name, value in
