@@ -69,11 +69,11 @@ with LargeCluster() as cluster:
     cluster.forgotten = absent
     cluster.start(absent)
     leader = cluster.leader()
-    expect("a member installs a snapshot", "raft.snapshot.installed" in (cluster.directory / f"{absent}.log").read_text(), True)
-    expect("it has the value", client(absent).call("Range", {"key": b"large"})["kvs"][0]["value"] == LARGE["value"], True)
+    expect("a member that was away has the value", client(absent).call("Range", {"key": b"large"})["kvs"][0]["value"] == LARGE["value"], True)
     expect("it has the limits", refusal(absent, "Txn", WIDE), None)
     expect("a node names its own limit", "raft.maximumCommandBytes" in refusal(absent, "Put", LARGE), True)
     cluster.must("verify")
+    expect("it got them from a snapshot", "raft.snapshot.installed" in (cluster.directory / f"{absent}.log").read_text(), True)
 
     leader = cluster.leader()
     pages = [metrics(node) for node in NODES]
