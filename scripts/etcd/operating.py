@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Checks the highest limits of requests on three members, and the series that etcd's dashboard and alerts read."""
-import queue, urllib.request
+import queue, re, urllib.request
 from api import Refused, connect
 from cluster import NODES, EtcdCluster
+from lib.cluster import wait_until
 
 SERIES = """
 etcd_server_has_leader etcd_server_is_leader etcd_server_leader_changes_seen_total etcd_server_quota_backend_bytes
@@ -23,7 +24,8 @@ class LargeCluster(EtcdCluster):
     forgotten = None
 
     def write_settings(self, node, settings):
-        raft = {"maximumCommandBytes": "4MiB" if node == self.forgotten else "12MiB"}
+        # A debug build on a busy host needs longer for such a command than the default election timeout.
+        raft = {"election": "1s..2s", "maximumCommandBytes": "4MiB" if node == self.forgotten else "12MiB"}
         return super().write_settings(node, {**settings, "raft": raft})
 
 
@@ -40,6 +42,13 @@ def refusal(node, method, request):
 def metrics(node):
     page = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(cluster.urls[node] + "/metrics").read()
     return {line.split()[0]: float(line.split()[1]) for line in page.decode().splitlines() if line[0] != "#"}
+
+
+def compact(node):
+    """Compacts a log, and returns whether all its entries went. A leader keeps those of a lost member for a while."""
+    cluster.must("put", "other", "1")
+    cluster.raftctl("--no-follow", "compact", on=node)
+    return re.search(r"at entry (\d+)@.* begins after entry \1 ", (cluster.directory / f"{node}.log").read_text())
 
 
 def expect(what, found, expected):
@@ -65,7 +74,8 @@ with LargeCluster() as cluster:
     expect("previous values are whole", [len(each["prev_kv"]["value"]) for each in (event, reply["responses"][0]["response_put"])],
            [len(LARGE["value"])] * 2)
 
-    cluster.must("compact")
+    for node in leader, follower:
+        wait_until("the log is compacted", lambda: compact(node))
     cluster.forgotten = absent
     cluster.start(absent)
     leader = cluster.leader()
