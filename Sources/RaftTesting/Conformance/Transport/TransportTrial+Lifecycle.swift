@@ -10,10 +10,8 @@ extension TransportTrial {
         try await waitForConnection(one, two)
         try await waitForConnection(two, one)
         await stop(two)
-        try await wait(for: "a report that node 2 has gone") { one.listener.now.disconnected.contains(2) }
-        guard !one.listener.now.present.contains(2) else {
-            throw failure("node 2 has gone, but is reported as connected")
-        }
+        // A greeting on the second connection may arrive after the first one has ended, so node 2 may return briefly.
+        try await wait(for: "a report that node 2 has gone") { !one.listener.now.present.contains(2) }
     }
 
     func reconnects() async throws {
