@@ -37,6 +37,17 @@ public final class File: Sendable {
         try descriptor.write(bytes, at: UInt64(offset))
     }
 
+    /// Passes written bytes from the page cache to the drive, and waits for that. They still need ``sync(dataOnly:)``.
+    ///
+    /// Call it after each piece of a large file. Otherwise its sync writes all of it at once, and the syncs of the log
+    /// wait behind that.
+    /// - Throws: `StorageError` code `io`. Give the file up: a later sync may succeed although the bytes are lost.
+    public func writeBack(_ range: Range<Int>) throws(StorageError) {
+        guard range.lowerBound >= 0 else { throw StorageError(system: EINVAL, "write", descriptor.path) }
+        guard range.isEmpty || Platform.writeBack(descriptor.number, from: range.lowerBound, count: range.count) == 0
+        else { throw StorageError(.io, StorageError(system: errno, "write", descriptor.path).message) }
+    }
+
     /// Makes the file durable, or the names in a directory: with `fsync` on Linux, and `F_FULLFSYNC` on macOS.
     /// - Parameter dataOnly: Whether to leave out metadata that a read does not need, as `fdatasync` does.
     /// - Throws: `StorageError` code `io`, also on a full disk. Do not try again: the system may have dropped the data.
@@ -48,10 +59,39 @@ public final class File: Sendable {
         }
     }
 
+    // MARK: Names
+
     /// Renames a file atomically, and replaces any file at `newPath`. That is durable after a sync of the directory.
     public static func rename(_ path: String, to newPath: String) throws(StorageError) {
         guard RaftPlatform.rename(path, newPath) == 0 else { throw StorageError(system: errno, "rename", path) }
     }
+
+    /// Removes a file if it exists. That is durable after a sync of the directory. Open objects can still read it.
+    public static func remove(_ path: String) throws(StorageError) {
+        guard unlink(path) == 0 || errno == ENOENT else { throw StorageError(system: errno, "remove", path) }
+    }
+
+    /// Creates a directory that only this user can use, and its parents, unless they exist. Their names are durable.
+    public static func createDirectory(_ path: String) throws(StorageError) { try DataDirectory(path).create() }
+
+    /// Returns the sorted names in a directory, without `.` and `..`.
+    public static func names(in directory: String) throws(StorageError) -> [String] {
+        try DataDirectory(directory).names().filter { $0 != "." && $0 != ".." }.sorted()
+    }
+
+    /// Removes a directory with its files, if it exists. Throws if it contains another directory.
+    public static func removeDirectory(_ path: String) throws(StorageError) {
+        guard try DataDirectory(path).exists(path) else { return }
+        for name in try names(in: path) { try remove("\(path)/\(name)") }
+        guard rmdir(path) == 0 else { throw StorageError(system: errno, "remove", path) }
+    }
+
+    // MARK: Room
+
+    /// The bytes of memory that the cgroup and `ulimit -d` allow this process; nil if neither has a limit.
+    ///
+    /// Each use reads several files of the system.
+    public static var memoryLimit: Int? { MemoryLimits.measure().map { Int(clamping: $0.limit) }.min() }
 
     /// Returns the size and the free space of the file system that holds `path`; nil if they are unknown.
     public static func diskSpace(at path: String) -> DiskSpace? {

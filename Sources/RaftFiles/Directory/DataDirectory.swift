@@ -77,9 +77,7 @@ package struct DataDirectory: Sendable {
         return false
     }
 
-    package func remove(_ file: String) throws(StorageError) {
-        guard unlink(file) == 0 || errno == ENOENT else { throw StorageError(system: errno, "remove", file) }
-    }
+    package func remove(_ file: String) throws(StorageError) { try File.remove(file) }
 
     package func rename(_ file: String, to other: String) throws(StorageError) {
         try File.rename(file, to: other)

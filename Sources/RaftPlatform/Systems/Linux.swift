@@ -9,6 +9,17 @@ package enum Platform: OperatingSystem {
     static func synchronizeData(_ file: CInt) -> CInt { fdatasync(file) }
     package static func completeSync(_ file: CInt) -> CInt { 0 }
 
+    package static func writeBack(_ file: CInt, from offset: Int, count: Int) -> CInt {
+        guard let syncFileRange else { return 0 }
+        // SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE and SYNC_FILE_RANGE_WAIT_AFTER.
+        let flags: CUnsignedInt = 7
+        // Some sandboxes lack the call. The next sync then does its work.
+        return syncFileRange(file, Int64(offset), Int64(count), flags) == 0 || errno == ENOSYS ? 0 : -1
+    }
+
+    private typealias SyncFileRange = @convention(c) (CInt, Int64, Int64, CUnsignedInt) -> CInt
+    private static let syncFileRange = dlsym(nil, "sync_file_range").map { unsafeBitCast($0, to: SyncFileRange.self) }
+
     package static func allocate(_ file: CInt, from offset: Int, count: Int) -> CInt {
         posix_fallocate(file, off_t(offset), off_t(count))
     }

@@ -17,6 +17,9 @@ package enum Platform: OperatingSystem {
     static func synchronizeData(_ file: CInt) -> CInt { synchronize(file) }
     package static func completeSync(_ file: CInt) -> CInt { synchronize(file) }
 
+    /// Writes the whole file back, because macOS has no call for a part.
+    package static func writeBack(_ file: CInt, from offset: Int, count: Int) -> CInt { fsync(file) }
+
     package static func allocate(_ file: CInt, from offset: Int, count: Int) -> CInt {
         var status = stat()
         guard fstat(file, &status) == 0 else { return errno }

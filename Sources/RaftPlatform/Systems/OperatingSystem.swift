@@ -18,6 +18,8 @@ protocol OperatingSystem {
     static func synchronizeData(_ file: CInt) -> CInt
     /// Makes a file durable that a C library has synced with `fsync`, which is not enough on every system.
     static func completeSync(_ file: CInt) -> CInt
+    /// Passes a part of a file from the page cache to the drive, and waits for that. It is not durable then.
+    static func writeBack(_ file: CInt, from offset: Int, count: Int) -> CInt
     /// Allocates space, and extends the file if needed. Returns 0 or the number of the error.
     static func allocate(_ file: CInt, from offset: Int, count: Int) -> CInt
     /// Advises the system to drop a part of a file from the page cache. A `count` of 0 means all the rest.
