@@ -20,7 +20,8 @@ import Synchronization
 public final class TestCluster<Machine: StateMachine>: RaftNode {
     private let state: Mutex<TestClusterState<Machine>>
     /// The threads that call a stored state machine, which may block. Nil for a state machine in memory.
-    private let threads: (writer: WorkerThread, readers: ReaderPool)?
+    /// One that makes copies needs no readers.
+    private let threads: (writer: WorkerThread, readers: ReaderPool?)?
     /// Called before each result is returned.
     private let delay: @Sendable () async -> Void
 
@@ -42,7 +43,8 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
         state = Mutex(first)
         threads = machine.stored.map { _ in
             // Each read that waits has a task, so the test bounds their number.
-            (WorkerThread(name: "raft-machine"), ReaderPool(limit: .max) { ReaderThread() })
+            let readers = first.store?.makesCopies == true ? nil : ReaderPool(limit: .max) { ReaderThread() }
+            return (WorkerThread(name: "raft-machine"), readers)
         }
         self.delay = delay
     }
@@ -52,7 +54,7 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     /// Releasing the last reference has the same effect. Call this before you open the same files again.
     public func close() {
         state.withLock { $0.close() }
-        threads?.readers.stop()
+        threads?.readers?.stop()
     }
 
     deinit { close() }
@@ -165,16 +167,20 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     public func readWithOutputs<Value: Sendable>(
         _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
-        let (machine, store, outputs) = state.withLock { ($0.machine, $0.store, $0.outputs.subscribe()) }
-        guard let store else { return (try await use { _ in try machine.withReader(body) }.get(), outputs) }
-        return try await outputs.after { try await use { try store.read($0, body) }.get() }
+        let (machine, store, outputs) = state.withLock { ($0.readable, $0.store, $0.outputs.subscribe()) }
+        guard let store, !store.makesCopies else {
+            return (try await use { _ in try machine.withReader(body) }.get(), outputs)
+        }
+        return try await outputs.after {
+            try await use { machine in try store.read { try machine.withReader(after: $0, body) } }.get()
+        }
     }
 
-    /// Runs `body` on this task, or on a reader's thread if the state is on disk (rule C13).
+    /// Runs `body` with a copy on this task, or else on a reader's thread (rule C13).
     private func use<Value: Sendable>(
         _ body: @escaping @Sendable (Machine) throws -> Value
     ) async throws(RaftError) -> Result<Value, any Error> {
-        let (machine, failure) = state.withLock { ($0.machine, $0.failure) }
+        let (machine, failure) = state.withLock { ($0.readable, $0.failure) }
         await delay()
         if let failure { throw failure }
         guard let readers = threads?.readers else { return Result { try body(machine) } }
@@ -258,10 +264,14 @@ public final class TestCluster<Machine: StateMachine>: RaftNode {
     private func makeStreamHub(for machine: Machine) -> StreamHub {
         if let readers = threads?.readers {
             // The pool refuses work only after `close`, which has ended the streams.
-            return StreamHub(isStored: true) { hub in _ = readers.run { hub.serve(machine) } }
+            return StreamHub(usesReaders: true) { hub in _ = readers.run { hub.serve(machine) } }
         }
         // A turn without a clock leaves no stream due. So only readers request one, and they do not hold the lock.
-        return StreamHub { [weak self] hub in self?.state.withLock { hub.serve($0.machine) } }
+        return StreamHub { [weak self] hub in
+            self?.state.withLock { state in
+                if let failure = state.failure { hub.endAll(failure) } else { hub.serve(state.readable) }
+            }
+        }
     }
 }
 

@@ -41,6 +41,9 @@ struct TestClusterState<Machine: StateMachine> {
 
     var failure: RaftError? { finalFailure ?? injectedFailure }
 
+    /// The state machine for reads and streams: a copy of the last commit, if a state on disk makes copies.
+    var readable: Machine { finalFailure == nil ? store?.copy(of: machine) ?? machine : machine }
+
     init(machine: Machine, version: Int) {
         self.machine = machine
         self.version = version
@@ -81,7 +84,7 @@ struct TestClusterState<Machine: StateMachine> {
             applied = store.rollback().last.index
             throw halt(because: error)
         }
-        streams?.batchApplied(to: machine)
+        streams?.batchApplied(to: readable)
     }
 
     private mutating func halt(because cause: any Error) -> RaftError {
@@ -154,7 +157,7 @@ struct TestClusterState<Machine: StateMachine> {
         if let failure, failure.outcome == .rejected { return commands.map { _ in .failure(failure) } }
         defer {
             outputs.publish()
-            if let streams, streams.isActive { streams.batchApplied(to: machine) }
+            if let streams, streams.isActive, finalFailure == nil { streams.batchApplied(to: readable) }
         }
         let results: [Outcome]
         if let store {

@@ -134,7 +134,10 @@ struct StateMachinesArticleTests {
         }
 
         func rollback() { added.withLock { $0 = 0 } }
-        func sync() throws { try file.sync() }
+        func sync() throws -> @Sendable () throws -> Void {
+            try file.sync()
+            return {}
+        }
 
         func withReader<Value>(_ body: (Int) throws -> Value) throws -> Value { try body(lastCommit().cents) }
         func snapshot() throws -> (any SnapshotView)? { View(cents: try lastCommit().cents) }

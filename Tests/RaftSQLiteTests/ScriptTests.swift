@@ -155,7 +155,7 @@ struct ScriptTests {
         #expect(try bench.reason("PRAGMA temp.user_version = 9").contains("not allowed"))
         #expect(try refusal { try bench.rows("PRAGMA user_version = 9") }.contains("must not write"))
         try bench.machine.commit([])
-        try bench.machine.sync()
+        try bench.machine.sync()()
         try bench.restart()
         #expect(try bench.rows("PRAGMA user_version; PRAGMA application_id") == [[7], [8]])
     }

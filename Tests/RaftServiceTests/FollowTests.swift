@@ -148,9 +148,9 @@ struct FollowTests {
             state.last.index = index
             try store.commit(&state)
         }
-        #expect(try store.read(Opening { try commit(1) }, { _ in })?.index == nil)
-        #expect(try store.read(Opening {}, { _ in try commit(2) })?.index == 1)
+        #expect(try store.read({ try Opening { try commit(1) }.withReader(after: $0) { _ in } })?.index == nil)
+        #expect(try store.read({ try Opening {}.withReader(after: $0) { _ in try commit(2) } })?.index == 1)
         disk.fail(.commit, with: Tally.Broken())
-        #expect(try store.read(Opening { try? commit(3) }, { _ in })?.index == 2)
+        #expect(try store.read({ try Opening { try? commit(3) }.withReader(after: $0) { _ in } })?.index == 2)
     }
 }

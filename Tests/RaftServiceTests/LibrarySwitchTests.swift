@@ -25,7 +25,7 @@ private final class Stamping<Own: Library>: StoredStateMachine {
     func open() -> [StateRecord] { list.open() }
     func commit(_ changes: [StateRecord]) throws { try list.commit(changes) }
     func rollback() { list.rollback() }
-    func sync() throws { try list.sync() }
+    func sync() throws -> @Sendable () throws -> Void { try list.sync() }
     func snapshot() -> (any SnapshotView)? { list.snapshot() }
     func install(_ source: SnapshotSource, records: [StateRecord]) throws { try list.install(source, records: records) }
     func makeTemporary() -> Stamping { Stamping(ListDisk()) }

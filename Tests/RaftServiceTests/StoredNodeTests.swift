@@ -266,7 +266,7 @@ struct StoredNodeTests {
             var checksums: [UInt32] = [0, 0]
             for (offset, client) in areInStep ? inTurn.sorted(by: { $0.offset < $1.offset }) : inTurn {
                 let bytes = try await read(client, at: offset)
-                checksums[client] = bytes.withUnsafeBytes { SnapshotBody.checksum(checksums[client], $0) }
+                checksums[client] = bytes.withUnsafeBytes { CRC32C.checksum($0, after: checksums[client]) }
             }
             #expect(checksums == [id.checksum, id.checksum])
             #expect(await #expect(throws: RaftError.self) { try await read(0, at: 0) }?.code == .snapshotFailed)

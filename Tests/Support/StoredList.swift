@@ -10,7 +10,7 @@ public final class ListDisk: Sendable {
     }
 
     /// A call that can be made to fail.
-    public enum Call: Sendable { case apply, commit, sync, install }
+    public enum Call: Sendable { case apply, commit, sync, waitForSync, install }
 
     public struct State: Sendable {
         public var committed = Content()
@@ -27,6 +27,8 @@ public final class ListDisk: Sendable {
         public var space: DiskSpace?
         /// The bytes that `releaseSpace` gives back.
         public var releasable = 0
+        /// Called by the closure of `sync`, before anything is durable.
+        public var whileSyncing: @Sendable () -> Void = {}
     }
 
     private let state = Mutex(State())
@@ -110,9 +112,13 @@ public final class StoredList: StoredStateMachine {
         disk.change { $0.rollbacks += 1 }
     }
 
-    public func sync() throws {
+    public func sync() throws -> @Sendable () throws -> Void {
         try disk.check(.sync)
-        disk.change { $0.synced = $0.committed }
+        return { [disk] in
+            disk.now.whileSyncing()
+            try disk.check(.waitForSync)
+            disk.change { $0.synced = $0.committed }
+        }
     }
 
     public func snapshot() -> (any SnapshotView)? {

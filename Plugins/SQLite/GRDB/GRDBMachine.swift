@@ -292,7 +292,10 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
         }
     }
 
-    public func sync() throws { try database.sync() }
+    public func sync() throws -> @Sendable () throws -> Void {
+        try database.sync()
+        return {}
+    }
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }

@@ -166,7 +166,10 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
         }
     }
 
-    public func sync() throws { try database.sync() }
+    public func sync() throws -> @Sendable () throws -> Void {
+        try database.sync()
+        return {}
+    }
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }

@@ -12,10 +12,17 @@ public struct AnyStateMachine: StreamingStateMachine, MachineWrapper {
 
     package var wrappedStore: (any StoredStateMachine)? { machine.stored }
 
+    package func wrapping(_ copy: any StoredStateMachine) -> Self { Self(copy) }
+
+    /// Passes the state machine to `body`, or its reader if that has the wanted type.
+    func withUnwrapped<Wanted, Value>(as wanted: Wanted.Type, _ body: (Wanted) throws -> Value) throws -> Value {
+        try machine.withState(as: wanted, body)
+    }
+
     /// Returns the state machine with its own type.
-    func unwrapped<Machine: StateMachine>(as _: Machine.Type) throws(RaftError) -> Machine {
+    fileprivate func unwrapped<Machine: StateMachine>(as _: Machine.Type) throws(RaftError) -> Machine {
         if let machine = machine as? Machine { return machine }
-        throw RaftError(.refused, "this node runs a \(type(of: machine)), not a \(Machine.self)", outcome: .rejected)
+        throw machine.mismatch(with: Machine.self)
     }
 
     public var isInline: Bool { machine.isInline }
@@ -94,6 +101,19 @@ private struct EncodedStreams<Wrapped: StateMachine>: StreamSet {
 }
 
 extension StateMachine {
+    fileprivate func withState<Wanted, Value>(as wanted: Wanted.Type, _ body: (Wanted) throws -> Value) throws -> Value
+    {
+        func pass(_ state: some Any) throws -> Value {
+            guard let state = state as? Wanted else { throw mismatch(with: wanted) }
+            return try body(state)
+        }
+        return Self.self != wanted && Reader.self == wanted ? try withReader { try pass($0) } : try pass(self)
+    }
+
+    fileprivate func mismatch(with wanted: Any.Type) -> RaftError {
+        RaftError(.refused, "this node runs a \(Self.self), not a \(wanted)", outcome: .rejected)
+    }
+
     fileprivate func makeEncodedStreamSet() -> any StreamSet<AnyStateMachine> {
         EncodedStreams<Self>(streams: makeOwnOrDefaultStreamSet())
     }

@@ -23,7 +23,7 @@ extension Raft {
     /// Passes the state to `body`, and returns its result.
     ///
     /// The closure gets a copy of the state machine. For a ``StoredStateMachine`` it gets a reader instead, on a thread
-    /// that may block.
+    /// that may block unless the state machine has a ``StoredStateMachine/copy()``.
     ///
     /// ```swift
     /// let total = try await raft.read { $0.total }
@@ -40,27 +40,28 @@ extension Raft {
     public func readWithOutputs<Value: Sendable>(
         _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
-        try await readWithOutputs(of: { $0 }, body)
+        try await readWithOutputs(checking: { try $0.withReader(after: $1, body) })
     }
 
-    /// - Parameter unwrap: Returns the state machine whose reader `body` gets.
-    func readWithOutputs<Inner: StateMachine, Value: Sendable>(
-        of unwrap: @escaping @Sendable (Machine) throws -> Inner,
-        _ body: @escaping @Sendable (Inner.Reader) throws -> Value
+    /// - Parameter read: Opens a reader, calls `check`, and then reads.
+    func readWithOutputs<Value: Sendable>(
+        checking read: @escaping @Sendable (Machine, _ check: () throws -> Void) throws -> Value
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
-        guard let store else {
+        guard let store, !readsCopies else {
             // The closure runs between two batches.
             let (machine, outputs) = try await withMachine(.linearizable) { ($0, self.outputs) }
-            return (try unwrap(machine).withReader(body), outputs)
+            return (try read(machine) {}, outputs)
         }
-        return try await outputs.after { try await use(.linearizable) { try store.read(unwrap($0), body) }.get() }
+        return try await outputs.after {
+            try await use(.linearizable) { machine in try store.read { try read(machine, $0) } }.get()
+        }
     }
 
-    /// Runs `body` on this task, or on a reader's thread if the state is on disk (rule C13).
+    /// Runs `body` with a copy on this task, or else on a reader's thread (rule C13).
     private func use<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine) throws -> Value
     ) async throws(RaftError) -> Result<Value, any Error> {
-        guard !isStored else { return try await withMachine(guarantee) { machine in Result { try body(machine) } } }
+        guard readsCopies else { return try await withMachine(guarantee) { machine in Result { try body(machine) } } }
         let machine = try await withMachine(guarantee) { $0 }
         return Result { try body(machine) }
     }
@@ -82,7 +83,7 @@ extension Raft {
     }
 
     /// Callback variant of ``read(_:_:)``. The callback runs on the driver's or the state machine's queue, and must not
-    /// block. If the state is on disk, it gets the state machine on a reader's thread, and may block.
+    /// block. Unless `readsCopies`, it gets the state machine on a reader's thread, and may block.
     /// - Parameter trace: The trace context of the caller.
     package func read(
         _ guarantee: ReadGuarantee = .linearizable, trace: TraceContext? = nil, client: ReaderPool.Client = nil,

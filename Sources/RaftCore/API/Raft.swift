@@ -24,6 +24,8 @@ public final class Raft<Machine: StateMachine>: Sendable {
     package let release: MachineRelease
     /// Whether the state machine passes everything on to another one, and its commands are bytes.
     let isWrapper: Bool
+    /// Whether reads get copies of the state machine. Otherwise they run on threads for readers (rule C13).
+    package let readsCopies: Bool
     /// Whether the state machine keeps its state on disk.
     package let isStored: Bool
     let openBackups = BackupSlot.Count()
@@ -68,6 +70,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         maximumCommandBytes = startup.options.maximumCommandBytes
         self.release = release
         isWrapper = machine is any MachineWrapper
+        readsCopies = opened.store?.makesCopies ?? true
         isStored = opened.store != nil
         machineProblems = { [store = opened.store] in store?.problems ?? [] }
         self.termination = termination

@@ -17,7 +17,7 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
     /// Passes the state to `body`, and returns its result.
     ///
     /// The closure gets a copy of the state machine. For a ``StoredStateMachine`` it gets a reader instead, on a thread
-    /// that may block.
+    /// that may block unless the state machine has a ``StoredStateMachine/copy()``.
     /// - Parameter guarantee: how fresh the state must be.
     /// - Throws: `RaftError` as a query does, or what `body` throws.
     func read<Value: Sendable>(
@@ -26,7 +26,7 @@ public protocol RaftNode<Machine>: Replicated where Machine: StateMachine {
 
     /// Returns the results of `body`, which gets the state now and after each batch of commands. Nil is left out.
     ///
-    /// The closure must be fast and must not call the node, because for a state in memory the next batch waits for it.
+    /// The closure must be fast and must not call the node, because the next batch may wait for it.
     /// In return, a nil result wakes no other thread and keeps no copy of the state. The closure runs only while the
     /// reader waits for a result; ``RaftStream/requestProgress()`` has it run again. An error ends the stream with a
     /// refusal.

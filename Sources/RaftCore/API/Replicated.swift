@@ -51,7 +51,7 @@ extension Replicated<AnyStateMachine> {
 }
 
 extension Raft<AnyStateMachine> {
-    /// Returns this node with the state machine `type`, which must be the type that it runs.
+    /// Returns this node with the state machine `type`, which must be the type that it runs, or its `Reader`.
     package func node<Typed: StateMachine>(_ type: Typed.Type) -> any RaftNode<Typed> {
         TypedMachine<Typed, Raft>(bytes: self)
     }
@@ -119,13 +119,13 @@ extension TypedMachine: RaftNode where Machine: StateMachine, Bytes == Raft<AnyS
     func read<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> Value {
-        try await bytes.read(guarantee) { try $0.unwrapped(as: Machine.self).withReader(body) }
+        try await bytes.read(guarantee) { try $0.withUnwrapped(as: Machine.self) { try $0.withReader(body) } }
     }
 
     func observe<Value: Sendable>(
         _ guarantee: ReadGuarantee, _ body: @escaping @Sendable (Machine.Reader) throws -> Value?
     ) -> RaftStream<Value> {
-        bytes.observe(guarantee) { try $0.unwrapped(as: Machine.self).withReader(body) }
+        bytes.observe(guarantee) { try $0.withUnwrapped(as: Machine.self) { try $0.withReader(body) } }
     }
 
     var outputs: RaftOutputs<Machine.Output> { bytes.outputs.converted { try Self.output(in: $0) } }
@@ -133,7 +133,9 @@ extension TypedMachine: RaftNode where Machine: StateMachine, Bytes == Raft<AnyS
     func readWithOutputs<Value: Sendable>(
         _ body: @escaping @Sendable (Machine.Reader) throws -> Value
     ) async throws -> (value: Value, outputs: RaftOutputs<Machine.Output>) {
-        let (value, outputs) = try await bytes.readWithOutputs(of: { try $0.unwrapped(as: Machine.self) }, body)
+        let (value, outputs) = try await bytes.readWithOutputs(checking: { machine, check in
+            try machine.withUnwrapped(as: Machine.self) { try $0.withReader(after: check, body) }
+        })
         return (value, outputs.converted { try Self.output(in: $0) })
     }
 

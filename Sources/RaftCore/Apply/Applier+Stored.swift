@@ -21,6 +21,7 @@ extension Applier {
     ) throws {
         guard !batch.isEmpty, batch.lastIndex > state.applied else { return }
         var batch = batch.slice(from: max(batch.firstIndex, state.applied.next))
+        stored.dropCopy()
         let before = waiters
         var end: EndOfBatch?
         do {
@@ -65,20 +66,24 @@ extension Applier {
         if let obstacle = libraryObstacle { throw FailedCommand(reason: obstacle, proposal: nil, cause: .library) }
     }
 
-    /// Syncs the state, so that the log up to `index` is not needed any more (rule C14).
-    /// - Returns: The reason why that was not possible; nil after a sync.
-    func sync(through index: LogIndex) -> String? {
+    /// Begins to sync the state, so that the log up to `index` is not needed any more (rule C14).
+    func sync(through index: LogIndex) -> StateSync {
         guard let stored, state.condition != .failed, state.applied >= index else {
-            return "the state machine has not applied entry \(index)"
+            return .failed("the state machine has not applied entry \(index)")
         }
-        if state.isWitness { return nil }
+        if state.isWitness { return .begun {} }
         do {
-            try stored.sync()
-            return nil
+            let wait = try stored.sync()
+            return .begun { [report] in
+                do { try wait() } catch {
+                    if !error.isTemporary { report(.failure(.notSynced(error))) }
+                    throw error
+                }
+            }
         } catch {
             let failure = NodeFailure.notSynced(error)
             if !error.isTemporary { stop(with: failure) }
-            return failure.reason
+            return .failed(failure.reason)
         }
     }
 

@@ -409,7 +409,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         if state.collectsOutputs { outputs.publish() }
         if release.usesTime { showTimer() }
         guard streams.isActive else { return }
-        streams.batchApplied(to: machine)
+        stateKind.batchApplied(to: machine, streams)
         state.budget.record(at: now)
     }
 

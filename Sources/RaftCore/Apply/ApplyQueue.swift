@@ -49,7 +49,7 @@ final class ApplyQueue {
         let mailbox = host.mailbox
         self.mailbox = mailbox
         gate = ReadGate(environment: environment)
-        streams = StreamHub(for: Machine.self, isStored: store != nil, on: host)
+        streams = StreamHub(for: Machine.self, usesReaders: store?.makesCopies == false, on: host)
         ownQueue = machine.isInline && store == nil ? nil : environment.makeQueue(for: .machine)
         stored = store.map {
             StoredState($0, readers: ReaderPool(in: environment, limit: engine.options.inboxCalls), tracer: tracer)

@@ -10,8 +10,8 @@ enum ApplyRequest: Sendable {
     case view(@Sendable (Result<StateView?, any Error>) -> Void)
     /// End the call with a view of a state on disk, for a backup.
     indirect case copy(CopyRequest)
-    /// Sync a state on disk, which must have this entry. The closure gets the reason for a failure, or nil.
-    case sync(through: LogIndex, @Sendable (String?) -> Void)
+    /// Begin to sync a state on disk, which must have this entry.
+    case sync(through: LogIndex, @Sendable (StateSync) -> Void)
     /// Restore a snapshot into a copy of the state machine, on another queue. Later requests wait for it.
     case restore(Snapshot, @Sendable (Restoration) -> Void)
     /// Replace the state machine with the restored copy. The closure gets the old state machine and releases it.
@@ -32,6 +32,13 @@ enum ApplyRequest: Sendable {
     case goOn
     /// Call the closure after all other requests. This is the last request.
     case finish(@Sendable () -> Void)
+}
+
+/// The result of a request to sync a state on disk.
+enum StateSync: Sendable {
+    /// The closure blocks until the state is durable.
+    case begun(@Sendable () throws -> Void)
+    case failed(String)
 }
 
 /// The interface between driver and applier, independent of the state machine's type.

@@ -15,9 +15,10 @@ final class MemoryState: StateKind {
     var isUnconfirmed: Bool { false }
 
     func run<Machine: StateMachine>(_ read: MachineRead, on machine: Machine, _ proof: ReadProof) {
-        // Safe: `Raft` makes only reads of its own state machine. A checked cast would look up the type at run time.
-        unsafeDowncast(read, to: TypedRead<Machine>.self).end(with: machine, proof)
+        read.end(withOwn: machine, proof)
     }
+
+    func batchApplied(to machine: some StateMachine, _ streams: StreamHub) { streams.batchApplied(to: machine) }
 
     func beginRestoration(
         of snapshot: Snapshot, into machine: some StateMachine, crashes: CrashCounter, request: ApplyRequest

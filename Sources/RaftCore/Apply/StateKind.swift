@@ -37,6 +37,9 @@ protocol StateKind: AnyObject, Sendable {
     /// Ends `read` with `machine`, now or on another thread.
     func run(_ read: MachineRead, on machine: some StateMachine, _ proof: ReadProof)
 
+    /// Serves the streams from `machine` after a batch, now or on another thread.
+    func batchApplied(to machine: some StateMachine, _ streams: StreamHub)
+
     // MARK: Snapshots
 
     /// Returns the work that restores `snapshot` on another queue.

@@ -36,11 +36,15 @@ package final class StateStore: @unchecked Sendable {
     private let visibleIndex = Atomic<UInt64>(0)
     /// Whether the log was not known to contain the state's last entry at the start (rule C15).
     var isUnconfirmed = false
+    /// Whether the state machine makes copies, which all reads and streams then use (rule C13).
+    package let makesCopies: Bool
 
     /// Opens the state machine, and syncs what an earlier process has committed (rule C14).
     package init(opening machine: any StoredStateMachine) throws {
         self.machine = machine
-        remember(try machine.open())
+        let found = try machine.open()
+        makesCopies = machine.copy() != nil
+        remember(found)
         do {
             _ = try decode()
             try syncIfThereIsRoom()
@@ -69,7 +73,16 @@ package final class StateStore: @unchecked Sendable {
         return committed
     }
 
-    func sync() throws { try machine.sync() }
+    /// Returns a copy of the last commit, as a value of the type of `original`; nil if the state machine makes none.
+    /// - Parameter original: The stored state machine, or its wrapper.
+    package func copy<Machine: StateMachine>(of original: Machine) -> Machine? {
+        guard makesCopies else { return nil }
+        guard let copy = machine.copy() else { preconditionFailure("`copy()` must return nil always or never") }
+        guard let wrapper = original as? any MachineWrapper else { return copy as? Machine }
+        return wrapper.wrapping(copy) as? Machine
+    }
+
+    func sync() throws -> @Sendable () throws -> Void { try machine.sync() }
     func measureDisk() -> DiskSpace? { machine.measureDisk() }
     func releaseSpace() { machine.releaseSpace() }
     /// Returns whether an encoded command frees room. Any thread may call this.
@@ -94,7 +107,7 @@ package final class StateStore: @unchecked Sendable {
 
     /// Syncs after `open` and `install`. Nothing relies on it yet: another sync comes before the log is shortened.
     func syncIfThereIsRoom() throws {
-        do { try machine.sync() } catch let error where error.isTemporary {}
+        do { try machine.sync()() } catch let error where error.isTemporary {}
     }
 
     /// Treats the state as empty, because a snapshot of another cluster replaces it next.
@@ -120,15 +133,22 @@ package final class StateStore: @unchecked Sendable {
     }
 
     /// Reads the state, and finds out which entries it has. Any thread may call this, and no commit waits for it.
-    /// - Returns: Nil, without a call of `body`, if a commit was under way while the reader was opened.
-    package func read<Machine: StateMachine, Value>(
-        _ machine: Machine, _ body: (Machine.Reader) throws -> Value
+    /// - Parameter body: Opens a reader, calls `check`, and then reads.
+    /// - Returns: Nil if a commit was under way while the reader was opened.
+    package func read<Value>(
+        _ body: (_ check: () throws -> Void) throws -> Value
     ) throws -> (value: Value, index: LogIndex)? {
         let index = visibleIndex.load(ordering: .sequentiallyConsistent)
         guard index != .max else { return nil }
-        return try machine.withReader { reader in
-            guard visibleIndex.load(ordering: .sequentiallyConsistent) == index else { return nil }
-            return (try body(reader), LogIndex(index))
+        var hasChanged = false
+        do {
+            let value = try body {
+                hasChanged = visibleIndex.load(ordering: .sequentiallyConsistent) != index
+                if hasChanged { throw CancellationError() }
+            }
+            return (value, LogIndex(index))
+        } catch  where hasChanged {
+            return nil
         }
     }
 
@@ -172,5 +192,15 @@ package final class StateStore: @unchecked Sendable {
             throw StorageError(.damaged, "a `StateRecord` in the state machine's database \(error)")
         }
         return state
+    }
+}
+
+extension StateMachine {
+    /// Opens a reader, calls the `check` of `StateStore.read`, and passes the reader to `body`.
+    package func withReader<Value>(after check: () throws -> Void, _ body: (Reader) throws -> Value) throws -> Value {
+        try withReader { reader in
+            try check()
+            return try body(reader)
+        }
     }
 }

@@ -17,13 +17,16 @@ enum EndOfBatch: Error {
 /// A state that the state machine keeps on disk: each batch is one transaction (rules C5, C13).
 ///
 /// A transaction can be undone, so callers get their answers after its commit. The disk can be full, so a batch or a
-/// snapshot may have to be tried again. Reads can block, so they run on threads of their own.
+/// snapshot may have to be tried again. Reads can block, so they run on threads of their own, unless the state
+/// machine makes copies.
 ///
 /// `@unchecked Sendable`: only the applier's queue uses the variables.
 final class StoredState: StateKind, @unchecked Sendable {
     private let store: StateStore
     private let readers: ReaderPool
     private let tracer: RaftTracer
+    /// The copy of the last commit that reads and streams share; nil until one of them needs it.
+    private var sharedCopy: (any StateMachine)?
     /// The ends of calls, which wait for the commit of the present batch.
     private var answers: [@Sendable () -> Void] = []
     /// The number of attempts in a row that found the disk full or the database locked.
@@ -48,7 +51,10 @@ final class StoredState: StateKind, @unchecked Sendable {
     /// The framework's part of the last commit.
     var committed: FrameworkState { store.committed }
 
-    func close() { store.close() }
+    func close() {
+        dropCopy()
+        store.close()
+    }
 
     /// Ends the threads for reads. Any thread may call this.
     func stopReaders() { readers.stop() }
@@ -93,7 +99,7 @@ final class StoredState: StateKind, @unchecked Sendable {
         if error.isTemporary { throw PostponedBatch(cause: error) }
     }
 
-    func sync() throws { try store.sync() }
+    func sync() throws -> @Sendable () throws -> Void { try store.sync() }
 
     func syncIfThereIsRoom() throws { try store.syncIfThereIsRoom() }
 
@@ -104,6 +110,8 @@ final class StoredState: StateKind, @unchecked Sendable {
     ///   - log: The storage whose disk is measured if the state machine does not measure its own.
     ///   - mayRelease: Whether a state that is short is first asked to give space back, which takes time.
     func measureDisk(or log: any LogStorage, _ options: EngineOptions, mayRelease: Bool, now: () -> Instant) -> Bool {
+        // The copy of an idle state may keep files open that were removed.
+        dropCopy()
         let wasShort = isShort
         func measure() -> Bool? {
             (store.measureDisk() ?? log.place?.space())?.isShort(ofReserve: options.diskReserve, wasShort: wasShort)
@@ -161,11 +169,25 @@ final class StoredState: StateKind, @unchecked Sendable {
         isUnconfirmed = false
     }
 
-    /// Runs a read on a reader's thread. It may see a later commit, which is at least as fresh (rule C13).
+    /// Returns a copy of the last commit, of the type of `machine`; nil if the state machine makes none.
+    private func copy(of machine: some StateMachine) -> (any StateMachine)? {
+        if sharedCopy == nil, let copy = store.copy(of: machine) { sharedCopy = copy }
+        return sharedCopy
+    }
+
+    /// Drops the copy before the state changes. A state that shares its memory with a copy cannot change in place.
+    func dropCopy() { sharedCopy = nil }
+
+    func batchApplied(to machine: some StateMachine, _ streams: StreamHub) {
+        if let copy = copy(of: machine) { streams.batchApplied(to: copy) } else { streams.batchApplied(to: machine) }
+    }
+
+    /// Runs a read with a copy, or else on a reader's thread. There it may see a later commit, which is at least as
+    /// fresh (rule C13).
     func run<Machine: StateMachine>(_ read: MachineRead, on machine: Machine, _ proof: ReadProof) {
+        if let copy = copy(of: machine) { return read.end(withOwn: copy, proof) }
         let isAdmitted = readers.run(for: read.client) { [self] in
-            guard let typed = read as? TypedRead<Machine> else { return }
-            tracer.withTrace(read.trace) { typed.end(with: machine, proof) }
+            tracer.withTrace(read.trace) { read.end(withOwn: machine, proof) }
         }
         if !isAdmitted { read.fail(.tooManyCalls) }
     }
@@ -176,6 +198,7 @@ final class StoredState: StateKind, @unchecked Sendable {
         of snapshot: Snapshot, into machine: some StateMachine, crashes: CrashCounter, request: ApplyRequest
     ) -> Restoration {
         restoreRequest = request
+        dropCopy()
         return StoreRestoration(snapshot, store, crashes: crashes)
     }
 

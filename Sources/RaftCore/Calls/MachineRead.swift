@@ -20,6 +20,13 @@ package class MachineRead: @unchecked Sendable {
         self.mayAskLeader = mayAskLeader
     }
     package func fail(_ error: RaftError) { preconditionFailure("implemented by subclasses") }
+
+    /// Ends the read with the state machine of its node, or with a copy of it.
+    @inline(__always)
+    final func end<Machine: StateMachine>(withOwn machine: Machine, _ proof: ReadProof) {
+        // Safe: `Raft` makes only reads of its own state machine. A checked cast would look up the type at run time.
+        unsafeDowncast(self, to: TypedRead<Machine>.self).end(with: machine, proof)
+    }
 }
 
 /// A read of a state machine of a known type.

@@ -104,4 +104,6 @@ package protocol MachineWrapper {
     var release: MachineRelease { get }
     /// The wrapped state machine if it keeps its state on disk.
     var wrappedStore: (any StoredStateMachine)? { get }
+    /// Returns this wrapper with a copy of that state machine in its place.
+    func wrapping(_ copy: any StoredStateMachine) -> Self
 }

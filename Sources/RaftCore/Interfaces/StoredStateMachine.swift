@@ -18,6 +18,8 @@
 /// are asked again after each commit. ``StateMachine/snapshot()`` is called between two transactions, and its view must
 /// keep that state while later ones commit. `restore(from:)` is not used.
 ///
+/// A state machine with a cheap ``copy()`` needs no such readers: the calls of the first row then go to its copies.
+///
 /// Throw a ``StorageError`` with the code `full` or `locked` if the same call may succeed later. The node then calls
 /// ``rollback()``, and tries the batch again.
 public protocol StoredStateMachine: StateMachine, AnyObject {
@@ -35,9 +37,23 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     /// Undoes everything since the last commit, also what is kept in memory. There may be no transaction.
     func rollback()
 
-    /// Makes all commits so far survive a power cut. Called between two transactions.
-    /// - Throws: `StorageError`. Unless its code is `full` or `locked`, the node stops (rule D2).
-    func sync() throws
+    /// Begins to make all commits so far survive a power cut. Called between two transactions.
+    ///
+    /// Commands wait for this call, but not for its closure. If a sync is quick, do it here and return `{}`.
+    /// - Returns: A closure that returns when those commits are durable. It is called at most once, on a thread that
+    ///   may block, beside all other calls. After ``close()`` it must return or throw.
+    /// - Throws: `StorageError`, as the closure does. Unless its code is `full` or `locked`, the node stops (rule D2).
+    func sync() throws -> @Sendable () throws -> Void
+
+    /// Returns a state machine that shows the last commit, and keeps it while later ones follow. Default: nil.
+    ///
+    /// Reads, queries and streams then use only copies, as for a state in memory, and need no threads of their own
+    /// (rule C13). Commands may wait for them, so ``StateMachine/isSlow(_:)`` must name the queries that read much from
+    /// disk. A copy gets no other calls, and may throw after the original is closed.
+    ///
+    /// Called between two transactions, so it must be fast. The node drops its copy before the next entry, and only
+    /// reads that are under way keep one longer. Return nil always or never.
+    func copy() -> Self?
 
     /// Replaces the whole state with that of a snapshot, and all records with `records`, as one commit.
     ///
@@ -96,6 +112,7 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
 extension StoredStateMachine {
     public static var library: String? { nil }
+    public func copy() -> Self? { nil }
     public func usableVersion() -> Int { Self.version }
     public var problems: [RaftProblem] { [] }
     public static func freesRoom(_ command: Command) -> Bool { false }

@@ -14,7 +14,8 @@ public typealias StreamID = UInt64
 ///
 /// A set is a plain value, without a thread, a clock or a socket. The node decides whose turn it is, and asks only for
 /// streams whose readers are ready. It makes one call at a time, between two batches of commands, which wait for it.
-/// The set of a ``StoredStateMachine`` runs on a reader's thread instead, and each call may see a later commit.
+/// The set of a ``StoredStateMachine`` without copies runs on a reader's thread instead, and each call may see a later
+/// commit.
 public protocol StreamSet<Machine>: Sendable {
     associatedtype Machine: StateMachine
 

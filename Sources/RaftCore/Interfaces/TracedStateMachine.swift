@@ -3,7 +3,8 @@ public import RaftTracing
 /// A state machine that records events and spans with the tracer of its node.
 ///
 /// Every member records the events of a command. A span of `RaftTracer.withSpan` is recorded once, on the member where
-/// the caller of a traced command or query waits. Queries of remote clients have spans only if the state is on disk.
+/// the caller of a traced command or query waits. Queries of remote clients have spans only if the state is on disk,
+/// and is not read from copies.
 ///
 /// The tracer differs between nodes, so it is not a part of the state: no output and no snapshot may depend on it.
 public protocol TracedStateMachine: StateMachine {

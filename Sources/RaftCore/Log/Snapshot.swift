@@ -120,7 +120,7 @@ extension Snapshot {
             guard !bytes.isEmpty else { break }
             offset += UInt64(bytes.count)
             try progressed()
-            found = bytes.withUnsafeBytes { SnapshotBody.checksum(found, $0) }
+            found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
         }
         guard offset == size, found == checksum else { throw damaged }
     }

@@ -1,4 +1,3 @@
-import CRaftChecksum
 import RaftMembership
 
 /// The binary format of a snapshot.
@@ -35,7 +34,7 @@ package enum SnapshotBody {
                 // A view may pass its whole state at once.
                 for start in stride(from: 0, to: bytes.count, by: SnapshotPace.pieceBytes) {
                     let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(SnapshotPace.pieceBytes))
-                    snapshot.checksum = checksum(snapshot.checksum, piece)
+                    snapshot.checksum = CRC32C.checksum(piece, after: snapshot.checksum)
                     snapshot.size += UInt64(piece.count)
                     try output(piece)
                 }
@@ -74,7 +73,7 @@ package enum SnapshotBody {
                 guard !isCancelled() else { throw StorageError(.io, "the node is shutting down") }
                 let bytes = try reader.read(at: offset, count: count)
                 offset += UInt64(bytes.count)
-                found = bytes.withUnsafeBytes { checksum(found, $0) }
+                found = bytes.withUnsafeBytes { CRC32C.checksum($0, after: found) }
                 // A state on disk must learn of damage before it commits.
                 guard offset < snapshot.size || found == snapshot.checksum else { throw snapshot.damaged }
                 return bytes
@@ -99,10 +98,5 @@ package enum SnapshotBody {
             }
         }
         guard found == snapshot.checksum else { throw snapshot.damaged }
-    }
-
-    package static func checksum(_ seed: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
-        guard let base = bytes.baseAddress else { return seed }
-        return raft_crc32c(seed, base, bytes.count)
     }
 }

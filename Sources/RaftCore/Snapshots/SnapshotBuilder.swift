@@ -46,8 +46,10 @@ final class SnapshotBuilder: Sendable {
     }
 
     /// Writes an empty body, for a witness or for a state on disk. Any thread may call this.
-    func writeEmptyBody(_ order: UInt64, _ snapshot: Snapshot) {
+    /// - Parameter wait: Returns when the state on disk is durable (rule C14).
+    func writeEmptyBody(_ order: UInt64, _ snapshot: Snapshot, after wait: @escaping @Sendable () throws -> Void = {}) {
         write(order, snapshot) { writer in
+            try wait()
             try writer.finish(as: snapshot)
             return snapshot
         }

@@ -125,7 +125,7 @@ final class SnapshotCarrier: Job {
                 ? try body.reader.read(at: body.size, count: Int(min(1 << 20, offset - body.size)))
                 : Array(bytes[Int(body.size - offset)...])
             guard !piece.isEmpty else { throw snapshot.damaged }
-            body.checksum = piece.withUnsafeBytes { SnapshotBody.checksum(body.checksum, $0) }
+            body.checksum = piece.withUnsafeBytes { CRC32C.checksum($0, after: body.checksum) }
             body.size += UInt64(piece.count)
         }
         guard body.size < snapshot.size || body.checksum == snapshot.checksum else { throw snapshot.damaged }
@@ -153,7 +153,7 @@ final class SnapshotCarrier: Job {
             try bytes.withUnsafeBytes { bytes in
                 try writer.append(bytes)
                 if let checksum = state.writer?.checksum {
-                    state.writer?.checksum = SnapshotBody.checksum(checksum, bytes)
+                    state.writer?.checksum = CRC32C.checksum(bytes, after: checksum)
                 }
             }
         }

@@ -44,8 +44,11 @@ final class SnapshotService {
         guard let builder else { return report(.impossible(Self.noStore)) }
         // A witness with a state on disk may have to apply entries again, so it waits for the state too (rule C13).
         guard !snapshot.isInState, !(engine.isWitness && engine.snapshots.isStored) else {
-            let request = ApplyRequest.sync(through: snapshot.last.index) { failure in
-                if let failure { report(.failed(failure)) } else { builder.writeEmptyBody(order, snapshot) }
+            let request = ApplyRequest.sync(through: snapshot.last.index) { sync in
+                switch sync {
+                case .begun(let wait): builder.writeEmptyBody(order, snapshot, after: wait)
+                case .failed(let reason): report(.failed(reason))
+                }
             }
             return applyQueue.submit(request, &engine)
         }

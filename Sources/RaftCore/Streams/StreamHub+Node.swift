@@ -3,8 +3,8 @@ import RaftMembership
 // Connects the streams to a running node.
 extension StreamHub {
     /// Creates the hub of a node. Each turn is a read, which waits behind the entries that are committed by then.
-    convenience init<Machine: StateMachine>(for machine: Machine.Type, isStored: Bool, on host: NodeHost) {
-        self.init(isStored: isStored, clock: host.environment.readClock) { [mailbox = host.mailbox] hub in
+    convenience init<Machine: StateMachine>(for machine: Machine.Type, usesReaders: Bool, on host: NodeHost) {
+        self.init(usesReaders: usesReaders, clock: host.environment.readClock) { [mailbox = host.mailbox] hub in
             let turn = CallbackRead<Machine>(
                 .anyAge, mayAskLeader: true,
                 completion: { result in

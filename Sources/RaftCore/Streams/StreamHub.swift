@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// Readers call it from any thread. The owner of the state machine calls `batchApplied` after each batch of commands,
 /// and `serve` when the hub has requested a turn. Both run between two batches, so a stream cannot miss a change. A
-/// state on disk is served only in turns, which run on another thread.
+/// state on disk without copies is served only in turns, which run on another thread.
 package final class StreamHub: Sendable {
     /// The maximum number of open streams.
     package static let limit = 100_000
@@ -33,19 +33,19 @@ package final class StreamHub: Sendable {
     // Copies of the table's state, which each batch and each turn of the driver read without the lock.
     private let openCount = Atomic<Int>(0)
     private let isInUse = Atomic<Bool>(false)
-    private let isStored: Bool
+    private let usesReaders: Bool
     private let clock: (@Sendable () -> UInt64)?
     private let requestTurn: @Sendable (StreamHub) -> Void
 
     /// - Parameters:
-    ///   - isStored: Whether the state is on disk.
+    ///   - usesReaders: Whether only a reader's thread may read the state.
     ///   - clock: Returns the time in nanoseconds. Without it, a turn lasts until no stream is due.
     ///   - requestTurn: Has `serve` called soon.
     package init(
-        isStored: Bool = false, clock: (@Sendable () -> UInt64)? = nil,
+        usesReaders: Bool = false, clock: (@Sendable () -> UInt64)? = nil,
         requestTurn: @escaping @Sendable (StreamHub) -> Void
     ) {
-        self.isStored = isStored
+        self.usesReaders = usesReaders
         self.clock = clock
         self.requestTurn = requestTurn
     }
@@ -98,7 +98,7 @@ package final class StreamHub: Sendable {
     /// Serves the streams after a batch of commands, or after a snapshot has replaced the state.
     @inline(never)
     package func batchApplied(to machine: some StateMachine) {
-        guard !isStored else { return change { $0.hasChanged = true } }
+        guard !usesReaders else { return change { $0.hasChanged = true } }
         makeParts(from: machine) { $0.hasChanged = true }
     }
 

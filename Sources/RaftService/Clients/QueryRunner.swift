@@ -34,7 +34,7 @@ extension RaftError {
         .overloaded, "the client has too many unread answers: read them before sending more requests")
 }
 
-/// Answers queries from a state in memory, so that no command waits for them (rule P6).
+/// Answers queries from copies of the state, so that no command waits for them (rule P6).
 ///
 /// A few quick queries are answered at once, on the state machine's queue. The others go to one thread, and from there
 /// the slow ones go to another, so that no quick query waits for a slow one either. Any thread may use this object.

@@ -57,10 +57,10 @@ final class RaftClientService<Machine: StateMachine>: ClientService {
     func longestTime(of command: [UInt8]) -> Duration { command.withUnsafeBytes { calls.longestTime($0) } }
 
     func query(_ query: ClientQuery, _ guarantee: ReadGuarantee, trace: TraceContext?) {
-        calls.read(guarantee, trace, query.client) { [queries, isStored = raft.isStored] result in
+        calls.read(guarantee, trace, query.client) { [queries, readsCopies = raft.readsCopies] result in
             switch result {
             // This is a reader's thread already.
-            case .success(let machine) where isStored: query.answer(from: machine)
+            case .success(let machine) where !readsCopies: query.answer(from: machine)
             case .success(let machine): queries.answer(query, from: machine)
             case .failure(let error): query.completion(.failure(error))
             }

@@ -63,6 +63,12 @@ struct WatchedMachine<Machine: StateMachine>: StreamingStateMachine, MachineWrap
         self.isInline = isInline
     }
 
+    func wrapping(_ copy: any StoredStateMachine) -> Self {
+        var wrapper = self
+        wrapper.store = copy as? SimulatedStore<Machine>
+        return wrapper
+    }
+
     /// The state that reads, queries and streams see.
     var visible: WatchedState<Machine> { store?.read() ?? memory }
 

@@ -65,9 +65,10 @@ final class SimulatedStore<Machine: StateMachine>: StoredStateMachine, @unchecke
         process.watch?.rolledBack(to: committed.position)
     }
 
-    func sync() throws {
+    func sync() throws -> @Sendable () throws -> Void {
         requireNoTransaction("is synced")
         try perform(.sync) { disk.database.sync() }
+        return {}
     }
 
     func snapshot() throws -> (any SnapshotView)? {

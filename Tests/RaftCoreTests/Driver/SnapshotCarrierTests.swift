@@ -61,7 +61,7 @@ struct SnapshotCarrierTests {
             var snapshot = Snapshot(
                 last: LogID(term: 1, index: 9), cluster: TestEngine.cluster,
                 configuration: LoggedMembership(id: LogID(term: 1, index: 1), membership: TestEngine.three), size: 100)
-            snapshot.checksum = bytes.withUnsafeBytes { SnapshotBody.checksum(0, $0) }
+            snapshot.checksum = CRC32C.checksum(bytes)
             self.snapshot = snapshot
             let reports = reports
             carrier = SnapshotCarrier(store: store, serialQueue: serialQueue, pace: pace) {

@@ -37,6 +37,12 @@ struct StoredApplierTests {
             applier.run()
         }
 
+        /// Syncs the state, and returns whether it is durable.
+        func sync(through index: LogIndex) -> Bool {
+            guard case .begun(let wait) = applier.sync(through: index) else { return false }
+            return (try? wait()) != nil
+        }
+
         func makeProposal() -> Proposal {
             CallbackProposal<Int>(payload: []) { [answers] in answers.append($0.map(\.output)) }
         }
@@ -114,7 +120,7 @@ struct StoredApplierTests {
         let first = try Process(disk, log)
         let session = try first.openSession()
         try first.apply(5, as: call(session, 1))
-        #expect(first.applier.sync(through: 2) == nil)
+        #expect(first.sync(through: 2))
         try first.apply(6, as: call(session, 2))
         if losesPower { disk.cutPower() }
         #expect(disk.numbers == (losesPower ? [5] : [5, 6]))
@@ -228,11 +234,13 @@ struct StoredApplierTests {
         #expect(process.answers.results.count == 4 && process.answers.values == [1, 2])
     }
 
-    @Test("A failed commit or sync stops the node, and no caller gets an output (D2, C13)", arguments: [true, false])
-    func failedDisk(atCommit: Bool) throws {
+    @Test(
+        "A failed commit or sync stops the node, and no caller gets an output (D2, C13)",
+        arguments: [ListDisk.Call.commit, .sync, .waitForSync])
+    func failedDisk(call: ListDisk.Call) throws {
         let process = try Process(disk)
-        disk.fail(atCommit ? .commit : .sync, with: StorageError(.io, "input/output error"))
-        if atCommit { try process.apply(5) } else { #expect(process.applier.sync(through: .zero) != nil) }
+        disk.fail(call, with: StorageError(.io, "input/output error"))
+        if call == .commit { try process.apply(5) } else { #expect(!process.sync(through: .zero)) }
         #expect(process.failures.count == 1 && process.failures[0].hasSuffix("input/output error"))
         #expect(process.answers.values.isEmpty)
     }

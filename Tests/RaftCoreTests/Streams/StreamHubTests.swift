@@ -79,9 +79,10 @@ struct StreamHubTests {
         }
 
         /// - Parameter partTime: The nanoseconds that pass with each look at the clock.
-        init(isStored: Bool = false, partTime: UInt64 = 0) {
+        init(usesReaders: Bool = false, partTime: UInt64 = 0) {
             let time = Counter()
-            hub = StreamHub(isStored: isStored, clock: { time.value.add(partTime, ordering: .relaxed).newValue }) {
+            hub = StreamHub(usesReaders: usesReaders, clock: { time.value.add(partTime, ordering: .relaxed).newValue })
+            {
                 [turns] _ in turns.value.add(1, ordering: .relaxed)
             }
         }
@@ -195,7 +196,7 @@ struct StreamHubTests {
 
     @Test("A state on disk is served only in turns, and a commit during a part brings another one (C13)")
     func stored() {
-        let node = Node(isStored: true)
+        let node = Node(usesReaders: true)
         let commits = Atomic(true)
         let reader = node.open(Keys.census) {
             if commits.exchange(false, ordering: .relaxed) { node.apply(1) }

@@ -237,7 +237,7 @@ private final class BrokenMachine: StoredStateMachine {
         if isChanged.withLock({ $0 }) { throw StorageError(.io, "out of order") }
     }
     func rollback() {}
-    func sync() {}
+    func sync() -> @Sendable () throws -> Void { {} }
     func install(_ source: SnapshotSource, records: [StateRecord]) {}
     func makeTemporary() -> BrokenMachine { BrokenMachine() }
     func close() {}

@@ -179,9 +179,10 @@ final class FileAccounts: StoredStateMachine {
         }
     }
 
-    func sync() throws {
-        if fault == .syncDoesNothing || fault == .syncsOnlyOwnCommits && !now.hasWritten { return }
+    func sync() throws -> @Sendable () throws -> Void {
+        if fault == .syncDoesNothing || fault == .syncsOnlyOwnCommits && !now.hasWritten { return {} }
         do { try file.sync() } catch  where fault == .syncIgnoresErrors {}
+        return {}
     }
 
     private func store(_ content: Content, with changes: [StateRecord]) throws {

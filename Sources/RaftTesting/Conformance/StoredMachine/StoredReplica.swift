@@ -143,7 +143,7 @@ final class StoredReplica<Machine: StoredStateMachine> {
 
     func sync() throws {
         trial.log.add("sync")
-        try call("sync") { try machine.sync() }
+        try call("sync") { try machine.sync()() }
     }
 
     /// Returns a first record that no other commit has, and one more.

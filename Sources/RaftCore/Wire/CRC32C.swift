@@ -1,5 +1,21 @@
 import CRaftChecksum
 
+/// The checksum CRC-32C (Castagnoli), which finds damage in files and messages. It uses the CPU's instructions for it.
+public enum CRC32C {
+    /// Returns the checksum of `bytes`.
+    /// - Parameter seed: The checksum of the bytes before these, to compute that of both.
+    public static func checksum(_ bytes: UnsafeRawBufferPointer, after seed: UInt32 = 0) -> UInt32 {
+        guard let base = bytes.baseAddress else { return seed }
+        return raft_crc32c(seed, base, bytes.count)
+    }
+
+    /// Returns the checksum of an array.
+    /// - Parameter seed: The checksum of the bytes before these, to compute that of both.
+    public static func checksum(_ bytes: [UInt8], after seed: UInt32 = 0) -> UInt32 {
+        bytes.withUnsafeBytes { checksum($0, after: seed) }
+    }
+}
+
 // Records on disk contain their own checksum, because no lower layer provides one (rule D3): CRC-32C over every byte
 // except the four bytes of the checksum.
 
