@@ -7,9 +7,6 @@ extension KeyValueMachine: StateMachine {
     /// Always true, because leases and the age of the history follow the log's time.
     public static var usesTime: Bool { true }
 
-    /// Always true, because a usual command takes only about a microsecond.
-    public var isInline: Bool { true }
-
     /// Returns 20 ms for a command that may visit many keys, 2 ms for each value that it may return, and zero if it is
     /// always quick. These times are for the default limits.
     public static func longestTime(ofEncoded command: UnsafeRawBufferPointer) -> Duration {

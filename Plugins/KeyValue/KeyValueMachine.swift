@@ -177,8 +177,6 @@ public struct KeyValueMachine: Sendable {
         case .delete(let delete):
             try delete.span.checkForm()
             var room = limits.resultBytes
-            var deletions = 0
-            try state.check(delete, adding: &deletions)
             return .delete(try state.delete(delete, room: &room))
         case .transaction(let transaction):
             var plan = try TransactionPlan(transaction, on: state, limits: limits)

@@ -43,7 +43,6 @@ extension RealProcesses {
             try await cluster.output(of: "get a/2 --revision 4", code: 4)
             #expect(try await cluster.json(of: "delete a/ --prefix")["deleted"] as? Int == 2)
             try await cluster.output(of: "delete a/ --prefix", code: 2)
-            try await cluster.output(of: "delete a/ --prefix --in-parts", code: 2)
             for _ in 1...2 { #expect(try await cluster.output(of: "store compact") == "4\n") }
             try await cluster.output(of: "get b --revision 3", code: 4)
             try await cluster.output(of: "watch b --revision 3", code: 4)

@@ -189,17 +189,8 @@ struct SnapshotImport {
         }
     }
 
-    /// Refuses only what no store can reach, so that each of our own snapshots can be restored.
+    /// Warns of limits that an operator must raise.
     private mutating func checkLimits(of machine: KeyValueMachine) {
-        for lease in machine.leases where lease.keyCount > KeyValueLimits.leaseKeys {
-            let excess = "lease \(lease.id) has \(lease.keyCount) keys, and the limit is \(KeyValueLimits.leaseKeys)"
-            // One transaction can take a lease over its limit.
-            if lease.keyCount > KeyValueLimits.leaseKeys + KeyValueLimits.highest.nestedOperations {
-                addProblem(excess)
-            } else {
-                warnings.append(excess + "; it takes no more")
-            }
-        }
         let status = machine.status
         if status.limits.requestBytes > KeyValueLimits().requestBytes {
             warnings.append(

@@ -7,7 +7,8 @@ extension KeyValueCommand {
 
     /// An estimate of the most work that applying the command can take, in visited keys.
     ///
-    /// It is 16 for a put, and at most ``KeyValueLimits/visitedKeys``, which takes about ten milliseconds.
+    /// It is 16 for a put, and at most ``KeyValueLimits/visitedKeys``, which takes about ten milliseconds. Removing
+    /// many keys can take longer, but only once for each key that was put.
     public var maximumWork: Int {
         let work =
             switch self {

@@ -25,7 +25,7 @@ public struct KeyValueError: Error, Hashable, Sendable, Codable, CustomStringCon
         public static var keyNotFound: Code { Code(rawValue: "keyNotFound") }
         /// A transaction or another list is longer or deeper than ``KeyValueLimits`` allow.
         public static var tooManyOperations: Code { Code(rawValue: "tooManyOperations") }
-        /// A request visits or deletes more keys than ``KeyValueLimits`` allow, or a lease has too many.
+        /// A request visits more keys than ``KeyValueLimits/visitedKeys``, or users and roles are too large.
         public static var tooManyKeys: Code { Code(rawValue: "tooManyKeys") }
         /// A branch of a transaction puts a key twice, or puts a key that it deletes.
         public static var duplicateKey: Code { Code(rawValue: "duplicateKey") }
@@ -112,12 +112,6 @@ extension KeyValueError {
 
     static func leaseNotFound(_ id: LeaseID) -> Self {
         Self(.leaseNotFound, "lease \(id) does not exist or has ended; ask for a new one")
-    }
-
-    static func leaseFull(_ id: LeaseID) -> Self {
-        Self(
-            .tooManyKeys,
-            "lease \(id) has too many keys (at most \(KeyValueLimits.leaseKeys), fewer if long); use another lease")
     }
 
     static func valueTooLong(_ count: Int, limit: Int) -> Self {

@@ -56,21 +56,12 @@ public struct KeyValueLimits: Hashable, Sendable {
     /// Each 256 bytes of a compared or sorted value count as another key. For a range in the past, so does each change
     /// of the store since its revision.
     public static var visitedKeys: Int { 100_000 }
-    /// The maximum number of keys that one command deletes in ranges. Each full KiB of a key counts as another one.
-    public static var deletedKeys: Int { 25_000 }
-    /// The number of keys at which a lease takes no more. The end of a lease removes them in one step.
-    ///
-    /// For a new key of 1 KiB or more the number is lower: a half from 1 KiB on, a third from 2 KiB on, and so on.
-    public static var leaseKeys: Int { 10_000 }
     /// The maximum number of leases in a renewal or a list.
     public static var batchCount: Int { 10_000 }
     /// The size of the items in one page of a range. A single larger item is still returned.
     public static var pageBytes: Int { 1 << 20 }
     /// The times to live of leases. A shorter one is raised, and a longer one is refused.
     public static var timeToLive: ClosedRange<Duration> { .seconds(2) ... .seconds(9_000_000_000) }
-
-    /// Returns the number of short keys whose delete takes as long as that of a key of this length.
-    static func weight(ofKey bytes: Int) -> Int { 1 + bytes / 1024 }
 
     /// Returns the size of the history that a store keeps when it has reached its size limit.
     static func keptHistory(of limit: Int) -> Int { limit / 16 }

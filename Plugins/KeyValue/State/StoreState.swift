@@ -18,33 +18,10 @@ struct StoreState: Sendable {
     /// Throws if the present state does not allow a put.
     func check(_ put: PutRequest, sizeLimit: Int) throws(KeyValueError) {
         try checkRoom(sizeLimit)
-        if let id = put.lease, id != 0 {
-            guard leases[id] != nil else { throw .leaseNotFound(id) }
-            let weight = KeyValueLimits.weight(ofKey: put.key.count)
-            if leases.keyCount(of: id) * weight >= KeyValueLimits.leaseKeys,
-                keys.find(put.key)?.header.lease != id.rawValue
-            {
-                throw .leaseFull(id)
-            }
-        }
+        if let id = put.lease, id != 0, leases[id] == nil { throw .leaseNotFound(id) }
         if put.keepsValue || put.keepsLease, keys.find(put.key) == nil {
             throw KeyValueError(.keyNotFound, "the key does not exist, so it has no value or lease to keep")
         }
-    }
-
-    /// Throws if a delete makes its command remove too many keys.
-    /// - Parameter total: The number of keys that the command deletes in ranges.
-    func check(_ delete: DeleteRequest, adding total: inout Int) throws(KeyValueError) {
-        guard !delete.span.isSingleKey else { return }
-        keys.scan(delete.span) { version in
-            total += KeyValueLimits.weight(ofKey: version.row.key.count)
-            return total <= KeyValueLimits.deletedKeys
-        }
-        guard total > KeyValueLimits.deletedKeys else { return }
-        throw KeyValueError(
-            .tooManyKeys,
-            "the request deletes too many keys (at most \(KeyValueLimits.deletedKeys), fewer if long); "
-                + "delete them in parts, such as with 'raftctl delete --prefix --in-parts'")
     }
 
     mutating func put(_ put: PutRequest) -> PutResult {

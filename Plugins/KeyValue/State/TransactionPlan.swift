@@ -8,8 +8,6 @@ struct TransactionPlan {
     /// The number of keys that comparisons and ranges may visit, and the number that they have visited.
     private let visitLimit: Int
     private var visits = 0
-    /// The number of keys in the spans of the deletes.
-    private var deletions = 0
     /// The size of the items that may still be returned.
     var room: Int
 
@@ -56,7 +54,6 @@ struct TransactionPlan {
                 changesKeys = true
                 returnsItems = returnsItems || put.returnsPrevious
             case .delete(let delete):
-                try state.check(delete, adding: &deletions)
                 changesKeys = true
                 returnsItems = returnsItems || delete.returnsPrevious
             case .transaction(let inner): try decide(inner, on: state, sizeLimit: sizeLimit)

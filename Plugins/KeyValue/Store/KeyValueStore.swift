@@ -93,8 +93,6 @@ public struct KeyValueStore: Sendable {
     }
 
     /// Deletes all keys that begin with `prefix`, in one revision. An empty prefix deletes every key.
-    ///
-    /// More than ``KeyValueLimits/deletedKeys`` are refused: use ``deleteInParts(_:)``.
     /// - Returns: The number of deleted keys.
     @discardableResult
     public func delete(prefix: some KeyValueBytes) async throws -> Int {
@@ -106,25 +104,6 @@ public struct KeyValueStore: Sendable {
     public func delete(_ request: DeleteRequest) async throws -> DeleteResult {
         guard case .delete(let result) = try await propose(.delete(request)) else { throw RaftError.unexpectedReply }
         return result
-    }
-
-    /// Deletes any number of keys, in their order and in several revisions.
-    ///
-    /// Others see the steps, and a key that they put meanwhile may stay. After an error some keys may be deleted.
-    /// - Returns: The number of all deleted keys, and the last revision.
-    @discardableResult
-    public func deleteInParts(_ span: KeySpan) async throws -> DeleteResult {
-        var rest = span
-        var deleted = 0
-        while true {
-            let request = RangeRequest(rest, limit: KeyValueLimits.deletedKeys / 5, keysOnly: true)
-            let keys = try await reading(.linearizable).page(request)
-            let next = keys.more ? keys.items.last.map { $0.key + [0] } : nil
-            let result = try await delete(DeleteRequest(next.map { .range(from: rest.key, to: $0) } ?? rest))
-            deleted += result.deleted
-            guard let next else { return DeleteResult(revision: result.revision, deleted: deleted) }
-            rest.key = next
-        }
     }
 
     /// Runs `success` if all comparisons hold, and `failure` otherwise, as one atomic step.

@@ -40,7 +40,7 @@ public struct Watchers: Sendable {
     }
 
     /// The work after which `advance` stops, and lets all watchers read the history by themselves. That is slower, but
-    /// happens in pages, between which heartbeats are sent (rule P6). A lookup or a match of a short key counts as 1.
+    /// happens in pages, between which commands are applied. A lookup or a match of a short key counts as 1.
     static var maximumWork: Int { 100_000 }
 
     private let pageBytes: Int

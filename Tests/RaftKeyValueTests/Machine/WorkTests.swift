@@ -76,17 +76,6 @@ struct WorkTests {
         }
     }
 
-    @Test("A lease takes a limited number of keys, but those that it has can still change")
-    mutating func leaseKeys() throws {
-        try store.apply(.grant(1, timeToLive: .seconds(5)))
-        for number in 0..<KeyValueLimits.leaseKeys { try store.put(number, lease: 1) }
-        #expect(store.refusal(of: .put(key: [255], value: [], lease: 1)) == .tooManyKeys)
-        try store.put(0, lease: 1)
-        try store.put(1)
-        #expect(store.refusal(of: .put(key: [UInt8](repeating: 1, count: 1024), value: [], lease: 1)) == .tooManyKeys)
-        #expect(store.refusal(of: .put(key: [255], value: [], lease: 1)) == nil)
-    }
-
     @Test("A command is slow if it may visit many keys or return a value, whatever the store has")
     func slowCommands() throws {
         func isSlow(_ command: KeyValueCommand) throws -> Bool {
@@ -142,16 +131,15 @@ struct WorkTests {
         #expect(command.maximumResultBytes(within: limits) > KeyValueLimits().requestBytes)
     }
 
-    @Test("Too many keys for one command are deleted in parts")
-    mutating func parts() async throws {
-        let count = KeyValueLimits.deletedKeys + 1
-        for number in 1000...count { try store.put(number) }
-        #expect(store.refusal(of: .delete(DeleteRequest(first(count)))) == .tooManyKeys)
-        let halves = [first(count / 2), .from(DrivenMachine.key(count / 2))]
-        let transaction = KeyValueTransaction(then: halves.map { .delete(DeleteRequest($0)) })
-        #expect(store.refusal(of: .transaction(transaction)) == .tooManyKeys)
-        let cluster = TestCluster(store.machine)
-        #expect(try await KeyValueStore(cluster).deleteInParts(first(count)).deleted == count)
-        #expect(cluster.machine.items.map(\.key) == [DrivenMachine.key(count)])
+    @Test("A delete and the end of a lease remove any number of keys in one revision; only a result has a limit")
+    mutating func largeDeletes() throws {
+        try store.apply(.grant(1, timeToLive: .seconds(5)))
+        for number in 0..<30_000 { try store.put(number, size: 100, lease: 1) }
+        #expect(store.refusal(of: .delete(DeleteRequest(.all, returnsPrevious: true))) == .resultTooLarge)
+        for command in [KeyValueCommand.delete(DeleteRequest(.all)), .revoke(1)] {
+            var copy = store
+            try copy.apply(command)
+            #expect(copy.machine.count == 0 && copy.machine.revision == store.machine.revision + 1)
+        }
     }
 }
