@@ -97,7 +97,8 @@ extension Diagnosis {
             let deletion = status.halt == nil ? "delete data in small parts, " : ""
             add(
                 .diskLow, isQuorumShort ? .critical : .warning,
-                saying: "node \(id) is short of room: its disk has less than raft.diskReserve free",
+                saying: "node \(id) is short of room: its disk has less than raft.diskReserve free, or its "
+                    + "state needs more memory",
                 advice: deletion + "grow its volume, or free some space outside its data directory",
                 run: deployment.freeSpace)
         } else if let free = report.freeBytes, free < max(64 << 20, (report.usedBytes ?? 0) / 4) {

@@ -55,6 +55,7 @@ public final class Raft<Machine: StateMachine>: Sendable {
         engine.times.log.stampsAll = release.usesTime
         engine.snapshots.isStored = opened.store != nil
         if let store = opened.store {
+            engine.times.log.runsWhileShort = store.keepsTimeWhileShort
             engine.libraries = Libraries(own: release.library, use: store.committed.sessions.library)
         }
         host = NodeHost(

@@ -76,7 +76,7 @@ public struct RaftStatus: Hashable, Codable, Sendable {
     /// Whether the disk is full. The node takes no proposals and hands leadership over, until there is space again
     /// (rule D4).
     public var isDiskFull = false
-    /// Whether the state on disk has less room than ``RaftOptions/diskReserve`` (rule D15).
+    /// Whether the state on disk has less room than ``RaftOptions/diskReserve``, or lacks memory (rule D15).
     ///
     /// The node hands leadership over. While too many voters are short, only commands that free room are accepted.
     public var isShortOfRoom = false

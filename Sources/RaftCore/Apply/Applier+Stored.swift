@@ -129,6 +129,15 @@ extension Applier {
         if hasChanged { report(.input(.stateRoomMeasured(isShort: stored.isShort))) }
     }
 
+    /// Proposes the state machine's command that frees room. If that fails, the next second brings another one.
+    func freeRoom(in term: Term, _ propose: (Proposal) -> Void) {
+        guard state.condition == .working, state.waitsFor != .restoration,
+            let payload = machine.stored?.encodedCommandForRoom,
+            let version = try? release.version(of: payload, atMost: options.maximumCommandBytes)
+        else { return }
+        propose(CallbackProposal<Output>(payload: payload, version: version, requiredTerm: term) { _ in })
+    }
+
     /// Has the entries up to `index` applied again later. At first their callers and all other requests wait. Then the
     /// state machine counts as halted until an attempt succeeds, so that another node serves the clients.
     func postpone(_ stored: StoredState, through index: LogIndex, _ waiters: WaiterQueue, because cause: any Error) {

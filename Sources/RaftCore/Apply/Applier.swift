@@ -154,6 +154,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             return measurement.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
         if case .measureDisk = request { return measureDisk(mayRelease: true) }
+        if case .freeRoom(let term, let propose) = request { return freeRoom(in: term, propose) }
         if case .goOn = request {
             state.held = resumeAfterHalt() + state.held
             return endPause()
@@ -216,7 +217,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .apply(_, _, let waiters): fail(waiters, Self.ended)
         case .read(let read, _): read.fail(refusal)
         case .copy(let copy): copy.completion(.failure(.shuttingDown))
-        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .beat, .goOn,
+        case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeRoom,
+            .beat, .goOn,
             .finish:
             break
         }
@@ -246,7 +248,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .restored(let restoration, let release): release(restoration)
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
-        case .unreadable, .notStored, .measure, .measureDisk, .beat, .goOn: break
+        case .unreadable, .notStored, .measure, .measureDisk, .freeRoom, .beat, .goOn: break
         case .finish(let completion):
             if let stored {
                 state.condition = .failed

@@ -173,6 +173,13 @@ final class ApplyQueue {
         submit(.timer(at: engine.logTime(at: now), engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
     }
 
+    /// Has the room of a state on disk measured, and lets a leader free some if the cluster lacks it (rule D15).
+    func checkRoom(_ engine: inout RaftEngine) {
+        submit(.measureDisk, &engine)
+        guard engine.role == .leader, engine.isQuorumShort else { return }
+        submit(.freeRoom(engine.term) { [mailbox] in mailbox.post(proposal: $0) }, &engine)
+    }
+
     /// Lets the applier go on after `delay` nanoseconds.
     func resume(after delay: UInt64, on host: NodeHost) {
         let job = ClosureJob { [mailbox] in mailbox.post(.apply(.goOn)) }

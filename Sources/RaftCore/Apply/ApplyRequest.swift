@@ -26,6 +26,8 @@ enum ApplyRequest: Sendable {
     case measure(MetricsRequest)
     /// Find out whether a state on disk is short of room. Does not wait for a snapshot.
     case measureDisk
+    /// Pass the command with which a state on disk frees room to the closure, if it has one now (rule D15).
+    case freeRoom(Term, @Sendable (Proposal) -> Void)
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.

@@ -85,6 +85,8 @@ package final class StateStore: @unchecked Sendable {
     func sync() throws -> @Sendable () throws -> Void { try machine.sync() }
     func measureDisk() -> DiskSpace? { machine.measureDisk() }
     func releaseSpace() { machine.releaseSpace() }
+    func isShortOfMemory(wasShort: Bool) -> Bool { machine.isShortOfMemory(wasShort: wasShort) }
+    var keepsTimeWhileShort: Bool { type(of: machine).keepsTimeWhileShort }
     /// Returns whether an encoded command frees room. Any thread may call this.
     func freesRoom(_ command: [UInt8]) -> Bool { machine.freesRoom(encoded: command) }
 

@@ -35,8 +35,9 @@ final class StoredState: StateKind, @unchecked Sendable {
     private var postponed: LogIndex?
     /// The request for a snapshot that is not installed yet.
     private var restoreRequest: ApplyRequest?
-    /// Whether the disk was short of room at its last measurement (rule D15).
-    private(set) var isShort = false
+    /// The results of the last measurement (rule D15).
+    private var isShortOfDisk = false
+    private var isShortOfMemory = false
     /// The time from which on a commit is followed by a measurement; nil if the disk cannot be measured.
     private(set) var nextMeasurement: Instant?
     private(set) var isUnconfirmed: Bool
@@ -105,7 +106,9 @@ final class StoredState: StateKind, @unchecked Sendable {
 
     // MARK: A disk that is short of room, full or locked
 
-    /// Measures the room on the disk, and returns whether `isShort` has changed (rule D15).
+    var isShort: Bool { isShortOfDisk || isShortOfMemory }
+
+    /// Measures the room on the disk and in memory, and returns whether `isShort` has changed (rule D15).
     /// - Parameters:
     ///   - log: The storage whose disk is measured if the state machine does not measure its own.
     ///   - mayRelease: Whether a state that is short is first asked to give space back, which takes time.
@@ -113,15 +116,18 @@ final class StoredState: StateKind, @unchecked Sendable {
         // The copy of an idle state may keep files open that were removed.
         dropCopy()
         let wasShort = isShort
+        let wasShortOfDisk = isShortOfDisk
         func measure() -> Bool? {
-            (store.measureDisk() ?? log.place?.space())?.isShort(ofReserve: options.diskReserve, wasShort: wasShort)
+            let space = store.measureDisk() ?? log.place?.space()
+            return space?.isShort(ofReserve: options.diskReserve, wasShort: wasShortOfDisk)
         }
         guard let measured = measure() else { return false }
-        isShort = measured
-        if isShort, mayRelease {
+        isShortOfDisk = measured
+        if isShortOfDisk, mayRelease {
             store.releaseSpace()
-            isShort = measure() ?? true
+            isShortOfDisk = measure() ?? true
         }
+        isShortOfMemory = store.isShortOfMemory(wasShort: isShortOfMemory)
         nextMeasurement = now() + 5_000_000
         return isShort != wasShort
     }

@@ -129,8 +129,8 @@ extension RaftError {
 
     static let quorumShort = RaftError(
         .diskFull,
-        "nothing was appended: too many voters are short of room on their disks, so only commands that free room are "
-            + "accepted; delete data in small parts, or enlarge the disks")
+        "nothing was appended: too many voters are short of room on their disks or in memory, so only commands that "
+            + "free room are accepted; delete data in small parts, or give the nodes more room")
 
     static let coveredBySnapshot = RaftError(
         .unknown, "a snapshot from the next leader has replaced the command's entry: it may or may not be applied")

@@ -7,6 +7,8 @@ import RaftMembership
 package struct LogClock: Sendable {
     /// Whether the state machine uses time. Otherwise only the entries of client sessions have a stamp.
     package var stampsAll = false
+    /// Whether the state machine accepts renewals while the cluster is short of room (rule D15).
+    var runsWhileShort = false
     /// The time of the last applied entry.
     private var applied: UInt64 = 0
     /// The time that the leader of `term` had at `since`, or before.
@@ -87,7 +89,7 @@ extension RaftEngine {
     /// Whether this leader refuses each command that could renew a lease, however small it is.
     private var refusesAllCommands: Bool {
         halt != nil || disksWithoutRoom != nil || handover?.blocksProposals == true
-            || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumShort
+            || applySubmitted - appliedIndex >= options.inboxCalls || isQuorumShort && !times.log.runsWhileShort
             || libraries.use?.next != nil
     }
 

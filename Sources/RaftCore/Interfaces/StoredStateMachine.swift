@@ -95,8 +95,24 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
 
     /// Returns whether a command is accepted while the cluster is short of room (rule D15). Default: false.
     ///
-    /// Return true for commands that delete. Only those of up to 64 KiB are asked for. Called on any thread.
+    /// Return true for commands that delete. Only those of up to 128 KiB are asked for. Called on any thread.
     static func freesRoom(_ command: Command) -> Bool
+
+    /// Whether the log's time goes on while the cluster is short of room. Default: false, so timers wait (rule K3).
+    ///
+    /// Return true only if ``freesRoom(_:)`` accepts the timer's command, and all commands that renew a deadline.
+    static var keepsTimeWhileShort: Bool { get }
+
+    /// A command that frees room without an operator, such as by dropping old versions. Default: nil.
+    ///
+    /// While the cluster is short of room, the leader reads it once a second between two transactions, and proposes it.
+    var commandForRoom: Command? { get }
+
+    /// Returns whether the part of the state that is in memory must not grow. Default: false.
+    ///
+    /// The member is then short of room, as with too little disk. Called whenever ``measureDisk()`` is.
+    /// - Parameter wasShort: The last result. Ask for more room to end it, so that it does not flap.
+    func isShortOfMemory(wasShort: Bool) -> Bool
 
     /// Returns the room on the disk of the state. Default: nil, and the disk of the log is measured instead.
     ///
@@ -116,12 +132,17 @@ extension StoredStateMachine {
     public func usableVersion() -> Int { Self.version }
     public var problems: [RaftProblem] { [] }
     public static func freesRoom(_ command: Command) -> Bool { false }
+    public static var keepsTimeWhileShort: Bool { false }
+    public var commandForRoom: Command? { nil }
+    public func isShortOfMemory(wasShort: Bool) -> Bool { false }
     public func measureDisk() -> DiskSpace? { nil }
     public func releaseSpace() {}
 
+    var encodedCommandForRoom: [UInt8]? { commandForRoom.flatMap { try? Self.encoded($0) } }
+
     /// Returns whether an encoded command frees room. The driver's queue decodes it, so it must be small.
     func freesRoom(encoded command: [UInt8]) -> Bool {
-        command.count <= 64 << 10 && (try? command.withUnsafeBytes(Self.decodeCommand)).map(Self.freesRoom) == true
+        command.count <= 128 << 10 && (try? command.withUnsafeBytes(Self.decodeCommand)).map(Self.freesRoom) == true
     }
 }
 

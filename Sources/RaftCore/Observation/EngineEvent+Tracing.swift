@@ -147,7 +147,8 @@ extension EngineEvent {
         case .stateRoomChanged(isShort: true):
             tracer.warning(
                 .diskShort,
-                "node \(own) is short of room: its disk has less than raft.diskReserve free; delete data, or enlarge it"
+                "node \(own) is short of room: its disk has less than raft.diskReserve free, or its state needs more "
+                    + "memory; delete data, or give it more room"
             )
         case .stateRoomChanged(isShort: false):
             tracer.notice(.diskRoom, "the disk of node \(own) has free space again: the node is not short of room")
