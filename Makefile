@@ -56,7 +56,7 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
 .PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address sanitize-gateway \
-	fuzz generate sim model large raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
+	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-macos test-system trace-levels trace-cost budget bench lint \
 	budget-gateway docs release static install deb deps
 
@@ -169,6 +169,9 @@ model: raft-check ## More tests: run the model checker with larger bounds
 		$(CHECK) model --nodes 3 --root $$root --depth 60 --terms 0 --entries 0 --changes 1 --snapshots 1 || exit 1; done
 	@$(CHECK) model --nodes 3 --root led --depth 60 --terms 1 --entries 1 --snapshots 2 --crashes 1
 	@$(CHECK) model --nodes 2 --root led --depth 200 --terms 2 --entries 2 --snapshots 2 --crashes 1
+
+soak: $(CHECKED) ## More tests: see that nothing grows in an hour of Kubernetes' load with faults; or in MINUTES
+	@scripts/etcd/check.sh soak
 
 # A gibibyte of state, built, streamed and installed under load: minutes, and some gigabytes of disk.
 large: release ## More tests: build and transfer a gibibyte of state

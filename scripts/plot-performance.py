@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Draws results of raft-bench. Needs matplotlib (Debian: python3-matplotlib).
 
-usage: scripts/plot-performance.py [--growth | --timeline] PICTURE [NAME=]RESULTS...
+usage: scripts/plot-performance.py [--growth | --soak | --timeline] PICTURE [NAME=]RESULTS...
 
 PICTURE is the file to write, such as writes.svg or writes.png. RESULTS is a file with lines of JSON from
 `raft-bench --output json`.
@@ -11,6 +11,7 @@ is the median of all runs with that number of clients. Lines that name a system,
 give one curve for each system.
 
 --growth    draws the cost of a write against keys, size of values and nodes, from `raft-bench --table growth`
+--soak      draws resources and latency over time with the faults marked, from `make soak`
 --timeline  draws the latency over time with the snapshots marked, from `raft-bench --table large` or `--snapshots`.
             It has thousands of points, and each spike counts, so its PICTURE must be a PNG
 """
@@ -21,7 +22,7 @@ from pathlib import Path
 from statistics import median
 
 arguments = sys.argv[1:]
-kind = arguments.pop(0) if arguments[:1] in (["--growth"], ["--timeline"]) else None
+kind = arguments.pop(0) if arguments[:1] in (["--growth"], ["--soak"], ["--timeline"]) else None
 if len(arguments) < 2 or arguments[0].startswith("--"):
     print(__doc__, file=sys.stderr)
     sys.exit(64)
@@ -129,6 +130,23 @@ def draw_timelines(figure, files):
     column[-1].legend(frameon=False, ncols=2, loc="upper right", bbox_to_anchor=(1, -0.15), borderaxespad=0)
 
 
+def draw_soak(figure, files):
+    samples = files[0][2]
+    titles = {"anonymous_mb": "Anonymous memory in MB", "descriptors": "File descriptors",
+              "disk_mb": "Data directory in MB", "p99_ms": "99th percentile of updates in ms, for each 10 s"}
+    figure.set_size_inches(9, 5.5)
+    figure.suptitle("Three nodes under Kubernetes' load. A grey line is a kill, a red one a replaced member.")
+    for axes, (key, title) in zip(figure.subplots(2, 2, sharex=True).flat, titles.items()):
+        axes.plot([sample["minute"] for sample in samples], [sample[key] for sample in samples], linewidth=0.9)
+        axes.set_title(title, fontsize="medium")
+        axes.set(**{"yscale": "log"} if key == "p99_ms" else {"ylim": (0, axes.get_ylim()[1] * 1.1)})
+        for sample in samples:
+            if "fault" in sample:
+                axes.axvline(sample["minute"], color="red" if sample["fault"] == "replace" else "0.8", linewidth=0.8, zorder=0)
+        plain_numbers(axes)
+    figure.supxlabel("minutes", fontsize="medium")
+
+
 def read(argument):
     name, _, file = argument.rpartition("=")
     return name, file, [json.loads(line) for line in Path(file).read_text().splitlines()]
@@ -138,7 +156,7 @@ def read(argument):
 rcParams.update({"svg.fonttype": "none", "svg.hashsalt": "raft", "axes.spines.top": False, "axes.spines.right": False})
 picture = Figure(layout="constrained")
 try:
-    draw = {None: draw_clients, "--growth": draw_growth, "--timeline": draw_timelines}[kind]
+    draw = {None: draw_clients, "--growth": draw_growth, "--soak": draw_soak, "--timeline": draw_timelines}[kind]
     draw(picture, [read(argument) for argument in arguments[1:]])
 except (OSError, ValueError, LookupError) as error:
     sys.exit(f"plot-performance: {' '.join(arguments[1:])} has no results for this drawing: {error!r}")

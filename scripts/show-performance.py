@@ -110,6 +110,26 @@ def show_costs():
                 f"{cost:.2f} times the CPU time.\n")
 
 
+def show_steady():
+    describe_host("steady")
+    for load, title in ("small", "10,000 keys of 4 KiB"), ("large", "A million keys of 1 KiB"):
+        lines = [line for line in read("steady") if line["load"] == load]
+        runs = {system: found for system in ("raftd", "before", "etcd")
+                if (found := [line for line in lines if line["system"] == system])}
+        rows = [["latency in ms: median / 99 % / 99.9 %", *(latency(run, "p50_us", "p99_us", "p999_us") for run in runs.values())]]
+        for name, key in (("CPU time of a put in µs", "cpu_us"), ("anonymous memory of a node in MB", "anonymous_mb"),
+                          ("seconds from a kill until the node answers", "restart_s"),
+                          ("seconds until an empty node votes", "join_s")):
+            rows.append([name, *(number(median(line[key] for line in run) if key in run[0] else None) for run in runs.values())])
+        table(title, ["2,000 puts a second", *runs], rows)
+
+
+def show_soak():
+    describe_host("soak")
+    draw("soak.svg", read("soak"), "--soak")
+    text.append("![Memory, descriptors, disk and latency of three nodes over time](performance-soak.svg)\n")
+
+
 def draw(name, lines, *options):
     """Draws results into the file performance-NAME beside the page, if there is a page."""
     if page:
@@ -219,6 +239,8 @@ def show_measurements():
 page = pathlib.Path(sys.argv[2]) if len(sys.argv) > 2 else None
 parts = [part for part in (("comparison", "comparison.json", show_comparison),
                            ("costs", "costs.json", show_costs),
+                           ("steady", "steady.json", show_steady),
+                           ("soak", "soak.txt", show_soak),
                            ("measurements", "measurements.txt", show_measurements),
                            ("large", "large.json", show_large),
                            ("growth", "growth.json", show_growth)) if (results / part[1]).exists()]

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Checks raftd's gateway for etcd's API from outside. Each part starts a new cluster of three, and gets the tools that it needs.
 #
-# usage: scripts/etcd/check.sh [PART...]    by default all parts but `fuzz` and `bursts`, as for `make check-etcd`
+# usage: scripts/etcd/check.sh [PART...]    by default all parts but the last four, as for `make check-etcd`
 #
 #   model        random requests get the same answers as from model.py, in both formats (`make test-plugins`)
 #   edges        locks, elections, large messages, users at a member that lags, limits, and metrics (`make test-plugins`)
@@ -20,6 +20,9 @@
 #   checks       `model` and `faults` find faults that are planted for them
 #   fuzz         the nodes bear attacks, for DURATION seconds (120) (`make fuzz`)
 #   bursts       legal, expensive requests cost no election and little memory, and others are served (`make fuzz`)
+#   large        a store of 8 GiB with 1 GiB of memory, a huge delete, an absent member, and a full disk; needs root
+#                and 40 GB of disk. CASES chooses among "memory delete absent full"
+#   soak         nothing grows in MINUTES (60) of Kubernetes' load with faults; RESULTS is a directory (`make soak`)
 #
 # BINARIES is the directory of raftd, with the traits Etcd and TLS; by default .build/static/release.
 # SYSTEM=etcd puts real etcd in its place, to test a check itself. Parts with TLS then fail.
@@ -118,6 +121,14 @@ for part; do
             ;;
         fuzz) $python "$here/fuzz.py" --seconds "${DURATION:-120}" ;;
         bursts) $python "$here/bursts.py" && $python "$here/bursts.py" --follower ;;
+        large)
+            get_load
+            $python "$here/large.py" ${CASES:-}
+            ;;
+        soak)
+            get_load
+            $python "$here/soak.py" "${RESULTS:-.build/soak}" --minutes "${MINUTES:-60}"
+            ;;
         *) fail "unknown part '$part': the first lines of this file list them" ;;
     esac
 done

@@ -6,11 +6,11 @@ does not lead; and with --tls CERTIFICATES, a directory from make-certificates.s
 BINARIES is the directory of raftd; by default .build/static/release. Each gateway has four threads, or THREADS; an
 empty value leaves the number to raftd.
 """
-import argparse, contextlib, os, pathlib, shutil, socket, ssl, subprocess, sys, time
+import argparse, contextlib, json, os, pathlib, shutil, socket, ssl, subprocess, sys, time
 from api import JSONClient, Refused
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, proxy, split
+from lib.cluster import ROOT, Cluster, background, binaries, free_addresses, proxy, split, wait_until
 
 SYSTEM = os.environ.get("SYSTEM", "raftd")  # With real etcd in its place, a check tests itself.
 NODES = range(3)
@@ -21,6 +21,7 @@ class EtcdCluster(Cluster):
 
     def __init__(self, system=SYSTEM, tls=False, partitions=False, threads=4):
         self.system, self.tls, self.threads = system, None, os.environ.get("THREADS", threads)
+        self.replaced = set()  # The nodes that have joined with an empty disk.
         self.token = None  # Root's, while authentication is on.
         self.program = shutil.which(binaries() / "raftd" if system == "raftd" else "etcd")
         if not self.program:
@@ -52,14 +53,14 @@ class EtcdCluster(Cluster):
             members = ",".join(f"{other}=http://{self.peers[other]}" for other in NODES)
             return self.launch(node, [
                 self.program, "--name", str(node), "--data-dir", data, "--initial-cluster", members, "--log-level", "error",
-                "--listen-peer-urls", "http://" + self.listening[node],
+                "--quota-backend-bytes", str(8 << 30), "--listen-peer-urls", "http://" + self.listening[node],
                 "--initial-advertise-peer-urls", "http://" + self.peers[node],
                 "--listen-client-urls", self.urls[node], "--advertise-client-urls", self.urls[node]])
         settings = {
             "node": {"id": node + 1, "data": data},
             "transport": {"listen": [f"tcp:{self.listening[node]}"], "unix": {"allowInsecureTCP": not self.tls}},
             "members": [f"{other + 1}=tcp:{self.peers[other]}" for other in NODES],
-            "bootstrap": True,
+            "bootstrap": node not in self.replaced,
             "gateways": {"etcd": {"listen": [f"tcp:{self.addresses[node]}"]}},
         }
         if self.threads:
@@ -86,6 +87,34 @@ class EtcdCluster(Cluster):
                 problem = error.args[1]
             time.sleep(0.05)
         sys.exit(f"FAILED: the nodes have no common leader: {problem}")
+
+    def replace(self, node):
+        """Removes a raftd, deletes its data, and adds it again. Returns the seconds until it voted."""
+        self.kill(node)
+        self.must("member", "remove", str(node + 1))
+        shutil.rmtree(self.directory / str(node))
+        for mark in self.directory.glob(f"{node}.mark*"):
+            mark.unlink()
+        self.replaced.add(node)
+        self.start(node)
+        wait_until("the new node listens", lambda: not socket.socket().connect_ex(split(self.listening[node])))
+        began = time.monotonic()
+        self.must("member", "add", f"{node + 1}=tcp:{self.peers[node]}", timeout=600)
+        return time.monotonic() - began
+
+    def load(self, workload, clients, seconds, *options, leader=None):
+        """Runs load.go against the leader, and returns its result."""
+        leader = self.leader() if leader is None else leader
+        order = sorted(self.processes, key=lambda node: (node - leader) % 3)
+        return json.loads(subprocess.check_output([
+            "load", "-workload", workload, "-clients", str(clients), "-duration", f"{seconds}s", *map(str, options),
+            "-endpoints", ",".join(self.addresses[node] for node in order),
+            "-pids", ",".join(str(self.processes[node].pid) for node in order)]))
+
+    def anonymous_mb(self, node):
+        """Returns the memory of a node that the kernel cannot drop."""
+        status = pathlib.Path(f"/proc/{self.processes[node].pid}/status").read_text()
+        return int(status.split("RssAnon:")[1].split()[0]) * 1024 / 1e6
 
     # MARK: Partitions. Members reach each other through a proxy, which holds bytes back as a broken network does.
 

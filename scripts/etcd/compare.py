@@ -26,12 +26,7 @@ def processor_time(cluster):
 
 
 def go(cluster, workload, clients, seconds, *options):
-    leader = cluster.leader()
-    order = [leader, (leader + 1) % 3, (leader + 2) % 3]
-    return json.loads(output(
-        "load", "-workload", workload, "-clients", clients, "-duration", f"{seconds}s", *options,
-        "-endpoints", ",".join(cluster.addresses[node] for node in order),
-        "-pids", ",".join(str(cluster.processes[node].pid) for node in order)))
+    return cluster.load(workload, clients, seconds, *options)
 
 
 def h2load(cluster, workload, clients, seconds):
@@ -71,26 +66,50 @@ def turn(system, options):
                 cluster.kill(next(node for node, process in cluster.processes.items() if process.poll() is not None))
 
 
-def measure_costs(options):
-    """Yields the results of 1,024 clients for this raftd, also with four threads, for an earlier one, and for etcd."""
-    loads = {"puts": ["writes", "-bare", 8], "reads": ["reads", "-bare", 8], "spread": ["reads", "-bare", 16],
-             "go": ["writes"], "kubernetes": ["kubernetes"]}
-    common = [load for load in loads if load != "spread"]
-    turns = [("raftd", 1, loads), ("four threads", 4, ["spread"]), ("etcd", None, common)]
+def clusters(turns, loads_before, options):
+    """Yields the name, a new running cluster and the loads of each turn of each round. A turn also names its threads."""
     if options.before:
-        turns.insert(0, ("before", None, common))
+        turns = [("before", None, loads_before), *turns]
     for number in range(options.rounds):
-        for name, threads, chosen in turns[::-1] if number % 2 else turns:
+        for name, threads, loads in turns[::-1] if number % 2 else turns:
             print(time.strftime("%H:%M:%S"), f" round {number + 1} of {options.rounds}, {name}", file=sys.stderr)
             cluster = EtcdCluster("etcd" if name == "etcd" else "raftd")
             cluster.threads = threads
             if name == "before":
                 cluster.programs = options.before.resolve()
             with cluster:
-                go(cluster, "fill", 1, 0)
-                for load in chosen:
-                    workload, *flags = loads[load]
-                    yield {"system": name, "load": load} | go(cluster, workload, 1024, options.seconds, *flags)
+                yield name, cluster, loads
+
+
+def measure_costs(options):
+    """Yields the results of 1,024 clients for this raftd, also with four threads, for an earlier one, and for etcd."""
+    loads = {"puts": ["writes", "-bare", 8], "reads": ["reads", "-bare", 8], "spread": ["reads", "-bare", 16],
+             "go": ["writes"], "kubernetes": ["kubernetes"]}
+    common = [load for load in loads if load != "spread"]
+    turns = [("raftd", 1, loads), ("four threads", 4, ["spread"]), ("etcd", None, common)]
+    for name, cluster, chosen in clusters(turns, common, options):
+        go(cluster, "fill", 1, 0)
+        for load in chosen:
+            workload, *flags = loads[load]
+            yield {"system": name, "load": load} | go(cluster, workload, 1024, options.seconds, *flags)
+
+
+def measure_steady(options):
+    """Yields the latency at a constant rate, the memory and the time of a restart, for a small and a large store."""
+    for load, keys, size in ("small", 10_000, 4096), ("large", 1_000_000, 1024):
+        for name, cluster, _ in clusters([("raftd", None, None), ("etcd", None, None)], None, options):
+            shape = ("-keys", keys, "-size", size)
+            go(cluster, "fill", 1, 600, *shape)
+            os.sync()
+            row = {"system": name, "load": load} | go(cluster, "writes", 1024, options.seconds, "-rate", 2000, *shape)
+            row["anonymous_mb"] = max(map(cluster.anonymous_mb, cluster.nodes))
+            follower = (cluster.leader() + 1) % 3
+            cluster.kill(follower)
+            began = time.monotonic()
+            cluster.start(follower)
+            cluster.leader()
+            row["restart_s"] = time.monotonic() - began
+            yield row if name == "etcd" else row | {"join_s": cluster.replace(follower)}
 
 
 def enable_authentication(cluster):
@@ -129,14 +148,18 @@ def main():
     parser = argparse.ArgumentParser("compare.sh", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("directory", type=pathlib.Path, metavar="DIRECTORY", help="on the disk to measure")
     parser.add_argument("--rounds", type=int, default=5, help="the number of runs for each median (5)")
-    parser.add_argument("--seconds", type=float, default=1.5, help="the duration of a run (1.5)")
+    parser.add_argument("--seconds", type=float, help="the duration of a run (1.5; with --steady 60)")
     parser.add_argument("--clients", type=int, nargs="+", default=[1, 4, 16, 64, 256, 1024])
     parser.add_argument("--authentication", action="store_true",
                         help="only print what authentication and a flood of logins cost raftd; takes 2 minutes")
     parser.add_argument("--costs", action="store_true",
                         help="instead measure and print the cost of calls, of each thread, and Kubernetes' load, into costs.json")
-    parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with --costs: also measure this earlier raftd")
+    parser.add_argument("--steady", action="store_true",
+                        help="instead measure tails at a constant rate, memory and restarts, into steady.json; 7 minutes a round")
+    parser.add_argument("--before", type=pathlib.Path, metavar="BINARIES", help="with these two: also measure this earlier raftd")
     options = parser.parse_args()
+    options.seconds = options.seconds or (60 if options.steady else 1.5)
+    part = "costs" if options.costs else "steady" if options.steady else "comparison"
     options.directory.mkdir(parents=True, exist_ok=True)
     tempfile.tempdir = str(options.directory.resolve())
     file_system = output("df", "--output=fstype", options.directory).split()[-1]
@@ -145,12 +168,12 @@ def main():
     if options.authentication:
         return measure_authentication(options)
     commit = subprocess.run(["git", "-C", ROOT, "rev-parse", "--short", "HEAD"], capture_output=True, text=True).stdout
-    (options.directory / ("costs.txt" if options.costs else "comparison.txt")).write_text(
+    (options.directory / f"{part}.txt").write_text(
         f"Measured on {datetime.date.today()}, commit {commit.strip() or 'unknown'}: medians of {options.rounds} runs of "
         f"{options.seconds:g} s. The host has {len(os.sched_getaffinity(0))} cores, and {file_system} on its disk.\n")
-    if options.costs:
-        with open(options.directory / "costs.json", "w") as results:
-            for row in measure_costs(options):
+    if part != "comparison":
+        with open(options.directory / f"{part}.json", "w") as results:
+            for row in measure_costs(options) if options.costs else measure_steady(options):
                 print(json.dumps(row), file=results, flush=True)
         return print(output(ROOT / "scripts/show-performance.py", options.directory))
     with open(options.directory / "comparison.json", "w") as results:

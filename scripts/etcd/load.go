@@ -1,4 +1,4 @@
-// Measures a cluster through etcd's own Go client, and prints one line of JSON. compare.py calls it.
+// Measures a cluster through etcd's own Go client, and prints lines of JSON. The scripts beside it call it.
 package main
 
 import (
@@ -25,10 +25,8 @@ import (
 	etcd "go.etcd.io/etcd/clientv3"
 )
 
-const keys = 10000
-
 var (
-	workload  = flag.String("workload", "writes", "fill, writes, reads, kubernetes, watchers or failover")
+	workload  = flag.String("workload", "writes", "fill, writes, reads, kubernetes, soak, watchers or failover")
 	endpoints = flag.String("endpoints", "", "all members with commas; the leader is the first")
 	pids      = flag.String("pids", "", "their processes, in the same order")
 	clients   = flag.Int("clients", 1, "the number of clients or watchers")
@@ -36,7 +34,10 @@ var (
 	user      = flag.String("user", "", "the user of all clients, whose password is its name")
 	logins    = flag.Int("logins", 0, "the number of further clients that do nothing but log in")
 	bare      = flag.Int("bare", 0, "send writes or reads without etcd's client, on this number of connections")
-	value     = strings.Repeat("v", 256)
+	rate      = flag.Int("rate", 0, "the calls in a second of all clients together; 0 for as many as possible")
+	size      = flag.Int("size", 256, "the bytes of a value")
+	keys      int
+	value     string
 	ctx       = context.Background()
 )
 
@@ -97,8 +98,8 @@ func percentiles(times []time.Duration) result {
 		log.Fatal("no call was answered in time")
 	}
 	sort.Slice(times, func(a, b int) bool { return times[a] < times[b] })
-	at := func(percent int) float64 { return float64(times[(len(times)-1)*percent/100].Microseconds()) }
-	return result{"p50_us": at(50), "p99_us": at(99)}
+	at := func(permille int) float64 { return float64(times[(len(times)-1)*permille/1000].Microseconds()) }
+	return result{"p50_us": at(500), "p99_us": at(990), "p999_us": at(999)}
 }
 
 // Writes each key once, so that every read finds a value. Returns the revision of each.
@@ -157,12 +158,28 @@ func measure(senders int, send func(sender int, random *rand.Rand, record record
 	return row
 }
 
+// Returns a function that waits for a client's next turn at -rate, and returns its planned time. Latency counts from
+// that time, so that a stall also shows in the calls that it has delayed.
+func schedule(client int) func() time.Time {
+	if *rate == 0 {
+		return time.Now
+	}
+	step := time.Second / time.Duration(*rate)
+	planned := time.Now().Add(step * time.Duration(client-*clients))
+	return func() time.Time {
+		planned = planned.Add(step * time.Duration(*clients))
+		time.Sleep(time.Until(planned))
+		return planned
+	}
+}
+
 // Each client sends its next call when it has the answer to the last one. Any error ends the program.
 func calls(connections []*etcd.Client) result {
 	return measure(*clients, func(client int, random *rand.Rand, record recorder) {
 		connection := connections[client%len(connections)]
+		nextTurn := schedule(client)
 		for goesOn := true; goesOn; {
-			sent := time.Now()
+			sent := nextTurn()
 			if *workload == "writes" {
 				_, err := connection.Put(ctx, key(random.Intn(keys)), value)
 				check(err)
@@ -188,7 +205,7 @@ func bareCalls(address string, random *rand.Rand, record recorder) {
 	}
 	method, rest, shortestReply := "Range", "", len(value)
 	if *workload == "writes" {
-		method, rest, shortestReply = "Put", "\x12\x80\x02"+value, 5
+		method, rest, shortestReply = "Put", string(binary.AppendUvarint([]byte{0x12}, uint64(len(value))))+value, 5
 	}
 	block := "\x83\x86"
 	for _, header := range [][2]string{{":path", "/etcdserverpb.KV/" + method}, {":authority", "localhost"},
@@ -210,7 +227,7 @@ func bareCalls(address string, random *rand.Rand, record recorder) {
 	}
 	hasSettings := false
 	for next, window, goesOn := 1, 65535, true; goesOn || len(sent) > 0; {
-		for ; hasSettings && goesOn && len(sent)**bare < *clients && window > 1000; next += 2 {
+		for ; hasSettings && goesOn && len(sent)**bare < *clients && window > len(value)+100; next += 2 {
 			request := "\x0a\x10" + key(random.Intn(keys)) + rest
 			frame(headers, 4, next, block)
 			frame(data, 1, next, "\x00"+number(len(request))+request)
@@ -240,18 +257,21 @@ func bareCalls(address string, random *rand.Rand, record recorder) {
 	}
 }
 
+var object = strings.Repeat("o", 2048)
+
+func kindPrefix(kind int) string  { return fmt.Sprintf("/registry/%02d/", kind) }
+func objectKey(number int) string { return fmt.Sprint(kindPrefix(number%100), number) }
+
 // Updates objects of 2 KiB by transactions that compare their revision, as Kubernetes does. Each of 100 kinds of objects
 // has a watcher with previous values, which must get all events.
 func kubernetes(writers, watching []*etcd.Client) result {
-	object := strings.Repeat("o", 2048)
-	name := func(number int) string { return fmt.Sprintf("/registry/%02d/%d", number%100, number) }
-	revisions := fill(writers[0], name, object)
+	revisions := fill(writers[0], objectKey, object)
 	var unseen int64
 	for kind := 0; kind < 100; kind++ {
 		connection := watching[kind%len(watching)]
 		_, err := connection.Get(ctx, "none") // Its member has all objects after this.
 		check(err)
-		replies := connection.Watch(ctx, fmt.Sprintf("/registry/%02d/", kind),
+		replies := connection.Watch(ctx, kindPrefix(kind),
 			etcd.WithPrefix(), etcd.WithPrevKV(), etcd.WithCreatedNotify())
 		<-replies
 		go func() {
@@ -265,7 +285,7 @@ func kubernetes(writers, watching []*etcd.Client) result {
 		for goesOn := true; goesOn; {
 			// Each object has one writer.
 			number, sent := client+*clients*random.Intn(keys / *clients), time.Now()
-			key := name(number)
+			key := objectKey(number)
 			reply, err := writers[client%len(writers)].Txn(ctx).If(etcd.Compare(etcd.ModRevision(key), "=", revisions[number])).
 				Then(etcd.OpPut(key, object)).Else(etcd.OpGet(key)).Commit()
 			if err != nil || !reply.Succeeded {
@@ -351,8 +371,10 @@ func failover(survivors []*etcd.Client) result {
 }
 
 func main() {
+	flag.IntVar(&keys, "keys", 10000, "the number of keys; a multiple of 100")
 	flag.Parse()
-	time.AfterFunc(*duration+2*time.Minute, func() { log.Fatal("the cluster did not answer in time") })
+	value = strings.Repeat("v", *size)
+	time.AfterFunc(*duration*6/5+2*time.Minute, func() { log.Fatal("the cluster did not answer in time") })
 	members := strings.Split(*endpoints, ",")
 	var row result
 	switch *workload {
@@ -375,6 +397,9 @@ func main() {
 		}
 	case "kubernetes":
 		row = kubernetes(connect(8, members[:1]), connect(9, members))
+	case "soak":
+		soak(members)
+		return
 	case "watchers":
 		row = watchers(connect(1, members[:1])[0], connect(100, members))
 	case "failover":

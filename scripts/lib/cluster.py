@@ -169,9 +169,9 @@ class Cluster:
         return subprocess.run([self.programs / "raftctl", *endpoints, f"--timeout={timeout}s", *arguments],
                               capture_output=True, text=True)
 
-    def must(self, *arguments):
+    def must(self, *arguments, **options):
         """Returns the output of raftctl, or ends the check if it fails."""
-        ran = self.raftctl(*arguments)
+        ran = self.raftctl(*arguments, **options)
         if ran.returncode:
             sys.exit(f"FAILED: raftctl {' '.join(arguments)}: {ran.stdout}{ran.stderr}")
         return ran.stdout
