@@ -55,7 +55,7 @@ UNIT_TYPE ?= $(shell v=$$(systemctl --version 2>/dev/null | awk 'NR == 1 { print
 	if [ "$${v:-0}" -ge 253 ]; then echo notify-reload; else echo notify; fi)
 MANUAL_DATE ?= $(shell git log -1 --format=%cs 2>/dev/null || date +%F)
 
-.PHONY: help run trace test test-plugins prove switches simulations sanitize-thread sanitize-address sanitize-gateway \
+.PHONY: help run trace test test-plugins prove switches templates simulations sanitize-thread sanitize-address sanitize-gateway \
 	fuzz generate sim model large soak raft-check release-check check-static check-traits check-metrics check-servers check-etcd \
 	check-packaging check-page check-sqlite check-macos test-system trace-levels trace-cost budget bench lint \
 	budget-gateway docs release static install deb deps
@@ -95,22 +95,24 @@ test-plugins: deps ## More tests: test the code behind the traits TLS, Etcd and 
 		scripts/run-tests.sh .build-test/debug "^(?=IntegrationTests)$$tests" "^(?!IntegrationTests)$$tests"
 	@BINARIES=.build-test/debug scripts/etcd/check.sh model edges
 
-# The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers; the thread sanitizer;
+# The proofs that take longer, in release: slow tests, seeds, mutations, the model checker, fuzzers;
 # and the packages that `raftd new` writes. What takes one core goes side by side with what is built.
 prove: switches ## More tests: run simulations, mutations, the model checker and slow tests
 	@SWIFT_RAFT_ONLY="ProofTests raft-check $(TEST_PROGRAMS) $$(scripts/find-tests.sh targets $(LONG_TESTS))" \
 		$(SWIFT) build --build-tests $(PROVE)
-	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations sanitize-thread
+	@$(MAKE) --no-print-directory --jobs 2 --output-sync simulations templates
 	@tests=$$(scripts/find-tests.sh names $(LONG_TESTS)) && RAFT_CHECK=$(CHECK) SWIFT_RAFT_PROVE=1 \
 		scripts/run-tests.sh .build-prove/release ^ProofTests "^(?=IntegrationTests)$$tests" \
 		"^(?=RaftSimulationTests)$$tests" "^(?!(Proof|Integration|RaftSimulation)Tests)$$tests"
 	@$(CHECK) fuzz --duration 60
-	@scripts/check-templates.sh .build-prove/release/raftd $(DEBUG)
 
 switches: deps
-	@scripts/add-switches.py $(TREE)
+	@scripts/add-switches.py $(TREE) $(LONG_TESTS)
 
-# Needs what `prove` has built.
+# These two need what `prove` has built.
+templates:
+	@scripts/check-templates.sh .build-prove/release/raftd $(DEBUG)
+
 simulations:
 	@$(CHECK) simulate --seeds 1001..1800 --short
 	@$(CHECK) simulate --seeds 1..8
@@ -181,9 +183,9 @@ raft-check: switches ## More tests: build the simulator and the model checker
 	@$(SWIFT) build $(PROVE) --product raft-check
 
 # What must pass before a release, and need not run for each change. Each part also runs alone.
-release-check: ## Before a release: run sanitize-address, deb, docs and all of this group, as root
+release-check: ## Before a release: run the sanitizers, deb, docs and all of this group, as root
 release-check: sanitize-address check-static deb test-system docs check-traits check-metrics check-servers check-etcd \
-	check-packaging check-page check-sqlite check-macos sanitize-gateway budget-gateway
+	check-packaging check-page check-sqlite check-macos sanitize-thread sanitize-gateway budget-gateway
 
 budget-gateway: $(CHECKED) ## Before a release: the cost of a put and a read of etcd's API, which CI counts only roughly
 	@RAFTD=$(or $(BINARIES),.build/static/release)/raftd PATHS='put|read' scripts/check-budget.sh

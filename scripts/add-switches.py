@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """Copies the package, and adds to the copy the switches that break one rule each. `make prove` builds that copy.
 
-usage: scripts/add-switches.py FOLDER     makes the copy, or brings it up to date
-       scripts/add-switches.py --check    only checks that the table fits the sources
+usage: scripts/add-switches.py FOLDER [PATTERN]    makes the copy, or brings it up to date
+       scripts/add-switches.py --check             only checks that the table fits the sources
+
+In a target of tests where some files contain PATTERN, the copy has only these, the helpers, and what they may use.
+Optimising the other tests would take minutes.
 
 The table is in Tools/RaftProof/Switches; the README there explains its format. Files that did not change keep their
 time in the copy, so that they are not built again.
@@ -107,6 +110,30 @@ def switched_texts(replacements, paths):
     return texts
 
 
+def shared_names(text):
+    """Returns the names that a file declares at its top level or in extensions, unless they are private."""
+    declaration = r"(?!.*\bprivate )(?:[@\w()]+ )*?(?:(?:struct|class|enum|actor|protocol|typealias|func|let|var) |(?=init))(\w+)"
+    extensions = "\n".join(re.findall(r"^extension .*?^}", text, re.M | re.S))
+    return {*re.findall(f"^{declaration}", text, re.M), *re.findall(f"^    {declaration}", extensions, re.M)}
+
+
+def unused_tests(pattern):
+    unused = set()
+    for target in set(Path("Tests").glob("*Tests")) - {Path("Tests/ProofTests")}:
+        texts = {path: path.read_text() for path in target.rglob("*.swift")}
+        chosen = {path for path, text in texts.items() if re.search(pattern, text)}
+        helpers = {path for path, text in texts.items() if "@Test" not in text}
+        # With the pattern in a helper, all tests of its target run.
+        if not chosen or chosen & helpers:
+            continue
+        used = chosen | helpers
+        while used:
+            words = {"init", *re.findall(r"\w+", " ".join(texts.pop(path) for path in used))}
+            used = {path for path, text in texts.items() if shared_names(text) & words}
+        unused |= set(texts)
+    return unused
+
+
 def update(copy, paths, texts):
     # The mark keeps this script from deleting files in a folder that it did not make.
     mark = copy / ".has-switches"
@@ -124,7 +151,7 @@ def update(copy, paths, texts):
         shutil.copymode(path, target)
 
 
-if len(sys.argv) != 2 or sys.argv[1].startswith("-") and sys.argv[1] != "--check":
+if len(sys.argv) not in (2, 3) or sys.argv[1].startswith("-") and sys.argv[1] != "--check":
     sys.exit(__doc__)
 copy = None if sys.argv[1] == "--check" else Path(sys.argv[1]).resolve()
 os.chdir(Path(__file__).resolve().parent.parent)
@@ -135,4 +162,4 @@ texts = switched_texts(replacements, paths)
 if failures:
     sys.exit("\n".join(failures))
 if copy:
-    update(copy, paths, texts)
+    update(copy, set(paths) - unused_tests(sys.argv[2]) if sys.argv[2:] else paths, texts)
