@@ -76,13 +76,10 @@ struct TailTests {
         #expect(run(readRatio: 1).diskBytes == nil)
     }
 
-    @Test("Tails are given in cycles, or relative to the small state")
+    @Test("Tails are given relative to the small state")
     func rows() {
-        let rows = LargeTable.tailRows(run(p99: 5_000_000, p999: 12_000_000), cycle: 0.0005)
-        #expect(rows[0].text.contains("| 10 cycles | at most 12: reached |"))
-        #expect(rows[1].text.contains("| 24 cycles | at most 20: MISSED |"))
-        let row = LargeTable.largeTailRow(run(keys: 1000, p99: 400_000_000), against: run(p99: 5_000_000))
-        #expect(row.text.contains("against 10 keys | 80 × | at most 5: MISSED |"))
+        let row = LargeTable.tailRow(run(keys: 1000, p99: 400_000_000), against: run(p99: 5_000_000))
+        #expect(row.text.contains("against 10 keys | 80 × | at most 2: MISSED |"))
     }
 
     @Test("Rows are measured in the order of their table, and an unknown name is refused")

@@ -4,9 +4,8 @@ import RaftProcesses
 struct LargeTable: Sendable {
     enum Row: String, TableRowName {
         case clients
-        case tail
         case throughput
-        case largeTail = "large-tail"
+        case tail
         case transfer
     }
 
@@ -23,31 +22,22 @@ struct LargeTable: Sendable {
         guard keys >= 1000 else { throw BenchError("--keys must be at least 1000 for this table", isUsage: true) }
         guard snapshots > 0 else { throw BenchError("--snapshots must be at least 1 for this table", isUsage: true) }
         printer.showHead(TableRow.columns)
-        // No node runs yet, so that none slows the probes down.
-        let scale = rows.contains(.tail) || rows.contains(.largeTail) ? try await measureScale() : (limit: 0, cycle: 0)
         // The large state takes long to fill, so it is filled once.
-        let shared = rows.filter { $0 == .throughput || $0 == .largeTail }
+        let shared = rows.filter { $0 == .throughput || $0 == .tail }
         try await printer.showRows(rows.filter { !shared.dropFirst().contains($0) }) { row, show in
             switch row {
             case .clients:
                 for (clients, goal) in [(1, 0.7), (64, 0.3), (1024, 0.17)] {
                     try show(try await share(clients: clients, goal: goal))
                 }
-            case .tail:
-                let result = try await LoadedCluster.filled(load(keys: keys / 100)) {
-                    try await tail(of: $0, rate: 0.05 * scale.limit)
-                }
-                for row in Self.tailRows(result, cycle: scale.cycle) { try show(row) }
-            case .throughput, .largeTail:
+            case .throughput, .tail:
                 try await LoadedCluster.filled(load(keys: keys)) { large in
                     if shared.contains(.throughput) { try show(try await throughput(of: large)) }
-                    guard shared.contains(.largeTail) else { return }
-                    let result = try await tail(of: large, rate: 0.03 * scale.limit)
+                    guard shared.contains(.tail) else { return }
+                    let result = try await tail(of: large)
                     large.processes.killAll()
-                    let small = try await LoadedCluster.filled(load(keys: keys / 1000)) {
-                        try await tail(of: $0, rate: 0.03 * scale.limit)
-                    }
-                    try show(Self.largeTailRow(result, against: small))
+                    let small = try await LoadedCluster.filled(load(keys: keys / 100)) { try await tail(of: $0) }
+                    try show(Self.tailRow(result, against: small))
                 }
             case .transfer: try show(try await transfer())
             }
@@ -59,13 +49,6 @@ struct LargeTable: Sendable {
         load.keys = keys
         load.tracing.sink = .raftd
         return load
-    }
-
-    /// Returns the limit for 1,024 clients in writes per second, and its cycle for one client in seconds.
-    private func measureScale() async throws -> (limit: Double, cycle: Double) {
-        let limits = try await repeated(runs) { try await Limit.measure(load(keys: 1)).operationsPerSecond }
-        let cycles = try await repeated(runs) { try await Limit.measure(load(keys: 1, clients: 1)).cycle }
-        return (limits.median, cycles.median)
     }
 
     // MARK: Throughput
@@ -101,37 +84,21 @@ struct LargeTable: Sendable {
     // MARK: Tails
 
     /// Measures one long run. A percentile needs many snapshots more than it needs repetitions.
-    private func tail(of cluster: LoadedCluster, rate: Double) async throws -> BenchResult {
+    private func tail(of cluster: LoadedCluster) async throws -> BenchResult {
         try await cluster.measure {
-            $0.rate = max(1, rate)
+            $0.rate = 25_000
             $0.snapshots = snapshots
         }
     }
 
-    /// Returns the rows for the 99th and the 99.9th percentile.
-    /// - Parameter cycle: The time of one write at the limit, in seconds.
-    static func tailRows(_ result: BenchResult, cycle: Double) -> [TableRow] {
-        let name = "\(Double(result.parameters.keys).grouped) keys at 5 % of the limit"
-        let p99 = result.latencies[1] / 1e6
-        let p999 = result.latencies[2] / 1e6
-        var first = TableRow(
-            "\(name): 99th percentile", p99 / cycle, unit: "cycles", goal: .atMost(12),
-            details: [("cycle_us", cycle * 1e6)] + tailDetails(result))
-        first.series = result.measurement.series
-        let second = TableRow(
-            "\(name): 99.9th percentile", p999 / cycle, unit: "cycles", goal: .atMost(20),
-            details: [("p999_ms", p999 * 1000)])
-        return [first, second]
-    }
-
     /// Returns the row that compares the 99th percentiles of two states.
-    static func largeTailRow(_ large: BenchResult, against small: BenchResult) -> TableRow {
+    static func tailRow(_ large: BenchResult, against small: BenchResult) -> TableRow {
         var row = TableRow(
-            "\(Double(large.parameters.keys).grouped) keys: 99th percentile at 3 % of the limit, against "
+            "\(Double(large.parameters.keys).grouped) keys: 99th percentile at 25,000 writes/s, against "
                 + "\(Double(small.parameters.keys).grouped) keys",
-            large.measurement.p99Milliseconds / small.measurement.p99Milliseconds, unit: "×", goal: .atMost(5),
+            large.measurement.p99Milliseconds / small.measurement.p99Milliseconds, unit: "×", goal: .atMost(2),
             details: tailDetails(large) + tailDetails(small).map { ("small_\($0)", $1) })
-        row.name = Row.largeTail.rawValue
+        row.name = Row.tail.rawValue
         row.series = large.measurement.series
         for (name, numbers) in small.measurement.series { row.series["small_\(name)"] = numbers }
         return row
