@@ -48,7 +48,11 @@ extension RealProcesses {
             arguments: isProving ? [false, true] : [true])
         func lostForGood(compacts: Bool) async throws {
             let cluster = try ProcessCluster.make()
-            if compacts { cluster.set(["raft.snapshotEntries": "50", "raft.snapshotRetained": "10"]) }
+            if compacts {
+                cluster.set([
+                    "raft.snapshotEntries": "50", "raft.snapshotRetained": "10", "raft.snapshotPinnedBytes": "0",
+                ])
+            }
             let written = try await filledAndKilled(cluster)
             let (identity, last) = try await inspection(cluster, 3)
             // Keep the data of node 1, which returns later although it should not.

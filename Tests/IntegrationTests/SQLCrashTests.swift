@@ -93,7 +93,7 @@ extension RealProcesses {
             try #require(try await compiler.waitForExit() == 0, "the fault library compiles")
             cluster.set([
                 "machine.module": "sql", "raft.snapshotEntries": "60", "raft.snapshotRetained": "10",
-                "raft.snapshotPinned": "10", "raft.snapshotChunkBytes": "16KiB",
+                "raft.snapshotPinned": "10", "raft.snapshotPinnedBytes": "0", "raft.snapshotChunkBytes": "16KiB",
             ])
             for id in cluster.ids {
                 let undo = cluster.path("undo-\(id)")

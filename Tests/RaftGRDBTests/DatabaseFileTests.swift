@@ -211,7 +211,7 @@ struct DatabaseFileTests {
         defer { store.close() }
         let view = try #require(try store.snapshot())
         let error = #expect(throws: (any Error).self) { try bytes(view.write) }
-        #expect("\(error as Any)".contains("is damaged"))
+        #expect("\(error as Any)".contains("is damaged") && store.damage != nil)
         #expect(throws: (any Error).self) { try store.commit([]) }
     }
 

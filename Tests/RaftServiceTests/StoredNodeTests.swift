@@ -209,6 +209,26 @@ struct StoredNodeTests {
         #expect(disk.numbers == [1, 2, 3, 4, 5, 6])
     }
 
+    @Test(
+        "A recovery builds a damaged state again from a whole log, or else drops what the operator accepts (C18, Q1)",
+        arguments: [false, true])
+    func recoveryOfDamage(isCompacted: Bool) async throws {
+        try await live(adding: [1, 2]) { node in if isCompacted { try await node.compact() } }
+        disk.change { $0.isRotten = true }
+        var recovery = RaftRecovery(StoredList(disk), as: 1, storage: storage("1"))
+        let opened = try recovery.open()
+        if isCompacted {
+            let error = #expect(throws: StorageError.self) { try recovery.recover(opened) }
+            #expect(error?.message.contains("the first number is lost") == true)
+            recovery.acceptedRisks = [.damage]
+        }
+        _ = try recovery.recover(opened)
+        opened.close()
+        let node = try await start()
+        #expect(await eventually { (try? await node.query(0)) == (isCompacted ? [2] : [1, 2]) })
+        await node.shutdown()
+    }
+
     @Test("A backup is a copy of the state, and a restore replaces the database at the next start (S11, C13, Q1)")
     func backup() async throws {
         let file = directory.path + "/backup"
@@ -357,6 +377,44 @@ struct StoredNodeTests {
         _ = try await nodes[0].propose(3)
         #expect(await eventually { (try? await third.query(0)) == [1, 2, 3] })
         for node in [nodes[0], nodes[1], third] { await node.shutdown() }
+    }
+
+    @Test("A leader at which a query has met damage hands over and gets a copy, although nothing is written (C18)")
+    func damageAtQuery() async throws {
+        let nodes = try await cluster()
+        _ = try await nodes[0].propose(1)
+        disk.change { $0.isRotten = true }
+        await #expect(throws: (any Error).self) { try await nodes[0].query(0) }
+        #expect(await eventually { (try? await nodes[0].query(0)) == [1] })
+        for node in nodes { await node.shutdown() }
+    }
+
+    @Test("A member at which a command has met damage halts, and gets a copy (C18)")
+    func damageAtCommand() async throws {
+        let nodes = try await cluster()
+        disk.fail(.apply, with: StorageError(.damaged, "a wrong checksum"))
+        #expect(try await nodes[1].propose(1) == 1)
+        #expect(await eventually { (try? await nodes[0].query(0)) == [1] })
+        for node in nodes { await node.shutdown() }
+    }
+
+    @Test(
+        "A member that finds damage at its start gets a copy, also if its records are unreadable (C18)",
+        arguments: [(true, true), (false, true), (false, false)])
+    func damageAtStart(hasRecords: Bool, isCompacted: Bool) async throws {
+        let nodes = try await cluster()
+        _ = try await nodes[2].propose(1)
+        if isCompacted { try await nodes[2].compact() }
+        await nodes[2].shutdown()
+        disks[2].change {
+            $0.damage = "a wrong checksum"
+            $0.committed.numbers = [13]
+            if !hasRecords { $0.committed.records = [:] }
+        }
+        let again = try await start(3)
+        #expect((try? await again.query(0, .stale)) ?? [1] == [1])
+        #expect(await eventually { (try? await again.query(0)) == [1] })
+        for node in [nodes[0], nodes[1], again] { await node.shutdown() }
     }
 
     @Test("A leader whose database is full hands over, and catches up when there is room again (C13)")

@@ -29,6 +29,10 @@ public final class ListDisk: Sendable {
         public var releasable = 0
         /// Called by the closure of `sync`, before anything is durable.
         public var whileSyncing: @Sendable () -> Void = {}
+        /// Whether the first number is damaged, so that queries and views fail. An install repairs it.
+        public var isRotten = false
+        /// The damage that was found.
+        public var damage: String?
     }
 
     private let state = Mutex(State())
@@ -51,6 +55,12 @@ public final class ListDisk: Sendable {
     }
     public func cutPower() { change { $0.committed = $0.synced } }
 
+    fileprivate func checkNumbers() throws {
+        guard now.isRotten else { return }
+        change { $0.damage = "a wrong checksum" }
+        throw StorageError(.damaged, "a wrong checksum")
+    }
+
     fileprivate func check(_ call: Call) throws {
         if let error = now.errors[call] { throw error }
     }
@@ -59,7 +69,7 @@ public final class ListDisk: Sendable {
 /// A list of numbers on a ``ListDisk``. A command appends one, and returns their count.
 ///
 /// It refuses negative numbers. At ``poison`` it fails, after it has changed its transaction.
-public final class StoredList: StoredStateMachine {
+public final class StoredList: StoredStateMachine, StateSalvager {
     public struct Poisoned: Error {}
 
     public static let poison = 666
@@ -82,7 +92,10 @@ public final class StoredList: StoredStateMachine {
         return disk.numbers.count + count
     }
 
-    public func withReader<Value>(_ body: ([Int]) throws -> Value) throws -> Value { try body(disk.numbers) }
+    public func withReader<Value>(_ body: ([Int]) throws -> Value) throws -> Value {
+        try disk.checkNumbers()
+        return try body(disk.numbers)
+    }
 
     /// Returns the numbers from a position on.
     public func answer(_ first: Int) throws -> [Int] { try withReader { Array($0.dropFirst(first)) } }
@@ -123,14 +136,24 @@ public final class StoredList: StoredStateMachine {
 
     public func snapshot() -> (any SnapshotView)? {
         disk.change { $0.snapshots += 1 }
-        return View(numbers: disk.numbers)
+        return View(numbers: disk.numbers, disk: disk)
+    }
+
+    public var damage: String? { disk.now.damage }
+
+    public func salvagedState() -> (view: any SnapshotView, losses: [String]) {
+        (View(numbers: Array(disk.numbers.dropFirst()), disk: nil), ["the first number is lost"])
     }
 
     public func install(_ source: SnapshotSource, records: [StateRecord]) throws {
         let numbers: [Int] = try source.decode()
         try disk.check(.install)
         let records = Dictionary(uniqueKeysWithValues: records.map { ($0.key, $0.value) })
-        disk.change { $0.committed = ListDisk.Content(numbers: numbers, records: records) }
+        disk.change {
+            $0.committed = ListDisk.Content(numbers: numbers, records: records)
+            $0.isRotten = false
+            $0.damage = nil
+        }
     }
 
     /// Pretends that 0 frees room.
@@ -151,6 +174,11 @@ public final class StoredList: StoredStateMachine {
 
     private struct View: SnapshotView {
         let numbers: [Int]
-        func write(to sink: SnapshotSink) throws { try sink.encode(numbers) }
+        let disk: ListDisk?
+
+        func write(to sink: SnapshotSink) throws {
+            try disk?.checkNumbers()
+            try sink.encode(numbers)
+        }
     }
 }

@@ -296,6 +296,8 @@ public final class GRDBMachine<Machine: GRDBApplication>: StoredStateMachine, St
         try database.sync()
         return {}
     }
+    public var damage: String? { database.damage }
+
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }

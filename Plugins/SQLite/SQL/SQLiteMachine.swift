@@ -170,6 +170,8 @@ public final class SQLiteMachine: StoredStateMachine, StateImporter, @unchecked 
         try database.sync()
         return {}
     }
+    public var damage: String? { database.damage }
+
     public func measureDisk() -> DiskSpace? { database.measureDisk() }
     public func releaseSpace() { database.releaseSpace() }
     public func snapshot() throws -> (any SnapshotView)? { try database.snapshot() }

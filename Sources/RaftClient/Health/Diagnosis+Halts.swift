@@ -9,7 +9,9 @@ extension Diagnosis {
         guard members.allSatisfy({ $0.silence == nil && $0.report != nil }) else { return nil }
         let halts = members.filter { !$0.record.isWitness }.map { $0.report?.status.halt }
         guard let first = halts.first ?? nil else { return nil }
-        return halts.allSatisfy { $0?.cause == .command && $0?.index == first.index } ? first : nil
+        // A command that meets a bug of a library can make every member report damage.
+        guard first.cause == .command || first.cause == .damage && authority.status.library != nil else { return nil }
+        return halts.allSatisfy { $0?.cause == first.cause && $0?.index == first.index } ? first : nil
     }
 
     /// Returns the problem of a command that has halted every member.
@@ -62,6 +64,7 @@ extension Diagnosis {
     /// Returns the advice for the halt of one member, and whether it ends with a restart.
     func remedy(for halt: RaftStatus.Halt, of status: RaftStatus) -> (advice: String, needsRestart: Bool) {
         if halt.isTemporary { return ("remove the cause; the state machine then resumes by itself", false) }
+        if halt.cause == .damage { return (StorageError.adviceOnDamagedState, false) }
         if halt.cause == .library, let needed = latest.nextLibrary ?? latest.libraryInUse {
             guard status.library != needed else { return ("wait: it gets a copy from a leader that works", false) }
             let advice =

@@ -62,6 +62,10 @@ public struct RaftOptions: Hashable, Sendable {
     public var snapshotRetained = 1000
     /// The most entries that a leader keeps in its log for followers that are catching up (rule S5).
     public var snapshotPinned = 1_000_000
+    /// The most bytes of entries before the newest snapshot that stay in the log for absent members (rule S5).
+    ///
+    /// It applies only to a ``StoredStateMachine``, and is lower on a small disk. With 0, nothing is kept for them.
+    public var snapshotPinnedBytes = 2 << 30
     /// The bytes of a snapshot in one message.
     public var snapshotChunkBytes = 256 << 10
     /// The most bytes of a snapshot that go to one peer in a second; 0 for no limit.
@@ -138,8 +142,10 @@ public struct RaftOptions: Hashable, Sendable {
         try require(cacheBytes >= 1 << 16, "cacheBytes must be at least 65536")
         try require(diskReserve >= 0, "diskReserve must not be negative")
         try require(
-            [snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned, snapshotRate].allSatisfy { $0 >= 0 },
-            "snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned and snapshotRate must not be negative")
+            [snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned, snapshotPinnedBytes, snapshotRate]
+                .allSatisfy { $0 >= 0 },
+            "snapshotEntries, snapshotBytes, snapshotRetained, snapshotPinned, snapshotPinnedBytes and snapshotRate "
+                + "must not be negative")
         try require(
             (1...maximumRequestBytes).contains(snapshotChunkBytes),
             "snapshotChunkBytes must be between 1 and \(maximumRequestBytes)")

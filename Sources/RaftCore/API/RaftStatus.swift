@@ -151,6 +151,8 @@ extension RaftStatus {
             case command
             /// The entry needs another library than that of this node (rule C17).
             case library
+            /// The state on disk is damaged, and a copy from the leader replaces it (rule C18).
+            case damage
         }
 
         package init(index: LogIndex, reason: String, isTemporary: Bool = false, cause: Cause = .other) {

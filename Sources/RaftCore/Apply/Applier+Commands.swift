@@ -134,6 +134,9 @@ extension Applier {
         }
         try stateKind.throwIfBatchIsUndone(by: error)
         let reason = error is UndecodableCommand ? "\(error)" : "the state machine failed: \(error)"
+        if stored != nil, (error as? StorageError)?.code == .damaged {
+            throw FailedCommand(reason: reason, proposal: proposal, cause: .damage)
+        }
         throw FailedCommand(reason: reason, proposal: proposal, cause: error is UndecodableCommand ? .other : .command)
     }
 

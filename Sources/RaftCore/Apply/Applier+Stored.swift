@@ -9,6 +9,7 @@ extension Applier {
         gauge.show(state.sessions)
         if let obstacle = release.obstacle(to: state.version) { return halt(before: state.applied.next, obstacle) }
         if let obstacle = libraryObstacle { halt(before: state.applied.next, obstacle, cause: .library) }
+        haltIfDamaged()
     }
 
     /// Applies the entries of `batch` that the state lacks, and commits them. Only then do callers get their answers.
@@ -117,6 +118,20 @@ extension Applier {
             case .failure(let error): proposal.fail(error)
             }
         }
+    }
+
+    // MARK: Damage
+
+    /// Tells the engine of damage that a reader has found. The state machine goes on (rule C18).
+    func reportDamage() {
+        guard !state.isDamaged, !state.isWitness, state.waitsFor != .restoration, stored?.damage != nil else { return }
+        state.isDamaged = true
+        report(.input(.damageFound(at: state.applied)))
+    }
+
+    func haltIfDamaged() {
+        guard state.condition == .working, let damage = stored?.damage else { return }
+        halt(before: state.applied.next, "its state is damaged: \(damage)", cause: .damage)
     }
 
     // MARK: A disk that is short of room, full or locked

@@ -153,8 +153,11 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             measurement.wasReached.store(true, ordering: .relaxed)
             return measurement.end(with: hasState && state.condition == .working ? machine.metrics : [])
         }
-        if case .measureDisk = request { return measureDisk(mayRelease: true) }
         if case .freeRoom(let term, let propose) = request { return freeRoom(in: term, propose) }
+        if case .measureDisk = request {
+            reportDamage()
+            return measureDisk(mayRelease: true)
+        }
         if case .goOn = request {
             state.held = resumeAfterHalt() + state.held
             return endPause()
@@ -218,8 +221,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .read(let read, _): read.fail(refusal)
         case .copy(let copy): copy.completion(.failure(.shuttingDown))
         case .view, .sync, .restore, .restored, .unreadable, .notStored, .timer, .measure, .measureDisk, .freeRoom,
-            .beat, .goOn,
-            .finish:
+            .beat, .goOn, .haltForDamage, .finish:
             break
         }
     }
@@ -246,6 +248,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         case .sync(let index, let completion): completion(sync(through: index))
         case .restore(let snapshot, let begin): restore(snapshot, begin)
         case .restored(let restoration, let release): release(restoration)
+        case .haltForDamage: haltIfDamaged()
         case .timer(let time, let term, let propose):
             if let proposal = timerProposal(at: time, in: term) { propose(proposal) }
         case .unreadable, .notStored, .measure, .measureDisk, .freeRoom, .beat, .goOn: break
@@ -295,6 +298,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
     /// C13, C17).
     private var isHaltedForNow: Bool {
         state.condition == .halted && (stateKind.isPostponed || state.librarySearch != nil) && !stateKind.isUnconfirmed
+            && !state.isDamaged
     }
 
     /// Stops the node, because the state machine cannot be used any more.
@@ -311,7 +315,8 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
             return stop(with: error as? NodeFailure ?? NodeFailure(reason, as: .storageFailed))
         }
         report(.input(.applied(through: state.applied)))
-        halt(before: state.applied.next, failed.reason, cause: failed.cause)
+        let isDamage = failed.cause != .library && stored?.damage != nil
+        halt(before: state.applied.next, failed.reason, cause: isDamage ? .damage : failed.cause)
         if let proposal = failed.proposal {
             let message = "\(failed.reason), at entry \(state.applied.next): other nodes may apply the command"
             tally.fail(proposal, RaftError(.unknown, message))
@@ -322,6 +327,7 @@ final class Applier<Machine: StateMachine, Output>: AnyApplier where Machine.Out
         before index: LogIndex, _ reason: String, isTemporary: Bool = false, cause: RaftStatus.Halt.Cause = .other
     ) {
         state.condition = .halted
+        if cause == .damage { state.isDamaged = true }
         if !isTemporary { stateKind.cancelRetries() }
         let halt = RaftStatus.Halt(index: index, reason: reason, isTemporary: isTemporary, cause: cause)
         report(.input(.machineHalted(halt)))

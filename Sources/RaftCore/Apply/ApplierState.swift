@@ -53,6 +53,8 @@ struct ApplierState {
     var ownLibrary: String?
     /// The search for a way to go on; nil unless the state machine has halted for its library.
     var librarySearch: LibrarySearch?
+    /// Whether the engine was told that the state on disk is damaged (rule C18).
+    var isDamaged = false
 
     init(applied: LogIndex, _ options: EngineOptions) {
         budget = TimeBudget(options.longestTurn)

@@ -24,10 +24,12 @@ enum ApplyRequest: Sendable {
     case timer(at: UInt64, Term, @Sendable (Proposal) -> Void)
     /// End the call with the metrics of the state machine. Does not wait for a snapshot.
     case measure(MetricsRequest)
-    /// Find out whether a state on disk is short of room. Does not wait for a snapshot.
+    /// Find out whether a state on disk is short of room or damaged. Does not wait for a snapshot.
     case measureDisk
     /// Pass the command with which a state on disk frees room to the closure, if it has one now (rule D15).
     case freeRoom(Term, @Sendable (Proposal) -> Void)
+    /// Halt if a state on disk is damaged, so that a copy can replace it.
+    case haltForDamage
     /// Report that the applier is alive.
     case beat
     /// Continue after a pause: for other work on the driver's queue, or for a disk that was full.

@@ -94,7 +94,14 @@ package final class StateStore: @unchecked Sendable {
     package func usableVersion() -> Int { max(1, min(machine.usableVersion(), type(of: machine).version)) }
 
     /// The problems of the state machine. Any thread may read them.
-    package var problems: [RaftProblem] { machine.problems }
+    package var problems: [RaftProblem] {
+        guard let damage else { return machine.problems }
+        let problem = RaftProblem("the state is damaged: \(damage)", advice: StorageError.adviceOnDamagedState)
+        return [problem] + machine.problems
+    }
+
+    /// The damage that the state machine has found (rule C18). Any thread may read it.
+    var damage: String? { machine.damage }
 
     /// Replaces the state with that of a snapshot.
     func install(_ source: SnapshotSource, as state: FrameworkState) throws {

@@ -57,6 +57,8 @@ final class StoredState: StateKind, @unchecked Sendable {
         store.close()
     }
 
+    var damage: String? { store.damage }
+
     /// Ends the threads for reads. Any thread may call this.
     func stopReaders() { readers.stop() }
 

@@ -19,6 +19,8 @@ package enum Effect: Sendable {
     indirect case receiveSnapshot(Snapshot, offset: UInt64, [UInt8])
     /// Delete the snapshot body that is being received.
     case dropReceived
+    /// Halt the state machine if its state is still damaged (rule C18). Answered with `Input.machineHalted`.
+    case haltForDamage
     /// Replace the state machine's state with this snapshot, before any effect that is ordered later. Answered with
     /// `Input.applied`.
     indirect case restore(Snapshot)

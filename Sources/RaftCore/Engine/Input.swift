@@ -55,6 +55,8 @@ package enum Input: Sendable {
     indirect case libraryChanged(LibraryUse?)
     /// The state machine has halted for its library, and could go on after this entry; nil if it no longer could.
     indirect case copyNeeded(through: LogIndex?)
+    /// The state machine has found damage in its state at this entry, and goes on; nil when a copy has replaced it.
+    indirect case damageFound(at: LogIndex?)
     /// Storage answered `Effect.readEntries`. The batch is empty if the entries could not be read.
     indirect case entriesRead(EntryBatch, for: NodeID, stream: UInt32)
     /// The result of the `Effect.takeSnapshot` with this number.

@@ -18,7 +18,7 @@ package enum EngineRole: String, Hashable, Sendable {
 /// | `Reads` | reads on the leader and on followers, leases |
 /// | `Snapshots` | taking, sending and installing them |
 /// | `Membership` | configurations, changes, learners, removal, formation, witnesses, versions |
-/// | `Faults` | full or hanging disks, damaged logs, a halted state machine, wrong messages, lost data |
+/// | `Faults` | full or hanging disks, damaged logs and states, a halted state machine, wrong messages, lost data |
 package struct RaftEngine: Hashable, Sendable {
     package let options: EngineOptions
 
@@ -82,7 +82,7 @@ package struct RaftEngine: Hashable, Sendable {
         let covered = max(recovered.terms.base.index, recovered.snapshot?.last.index ?? .zero)
         commitIndex = max(covered, min(hardState.commitHint, recovered.terms.last.index))
         commitAtStart = hardState.commitHint
-        snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot)
+        snapshots = SnapshotState(newest: recovered.snapshot, lost: recovered.lostSnapshot, sizes: LogSizes(recovered))
         joining = Joining(wayToBeginAnew: recovered.wayToBeginAnew)
         // The state machine is restored before entries are applied (rule S2).
         applySubmitted = covered
@@ -127,6 +127,7 @@ package struct RaftEngine: Hashable, Sendable {
         case .machineHalted(let halt): machineHalted(halt)
         case .libraryChanged(let use): libraries.use = use
         case .copyNeeded(let index): libraries.copyThrough = index
+        case .damageFound(let index): snapshots.damageFoundAt = index
         case .entriesRead(let batch, let peer, let stream): entriesRead(batch, for: peer, stream: stream)
         case .snapshotTaken(let order, let result): snapshotTaken(order, result)
         case .snapshotRead(let bytes, let offset, let peer, let stream):

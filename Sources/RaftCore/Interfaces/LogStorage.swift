@@ -41,6 +41,8 @@ public struct RecoveredLog: Hashable, Sendable {
     public package(set) var hardState: HardState?
     /// The terms and bounds of the log, up to the first damaged entry.
     package var terms: TermRuns
+    /// The size of these entries; 0 if it is not known.
+    package var entryBytes = 0
     /// The configuration entries in the log, oldest first.
     package var configurations: [LoggedMembership]
     /// The last committed snapshot. It reaches at least to the log's base.

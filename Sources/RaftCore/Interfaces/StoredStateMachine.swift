@@ -10,7 +10,7 @@
 /// | calls | thread |
 /// |---|---|
 /// | `withReader(_:)`, `answer(_:)`, a ``StreamSet`` | up to 16 threads that may block, beside all other calls |
-/// | ``problems`` | any thread, beside all other calls |
+/// | ``problems``, ``damage`` | any thread, beside all other calls |
 /// | the methods of a ``SnapshotView`` | threads that may block, beside all other calls |
 /// | all others | one call at a time, on threads that may block |
 ///
@@ -91,6 +91,15 @@ public protocol StoredStateMachine: StateMachine, AnyObject {
     /// ``StateMachineMetric/problem``.
     var problems: [RaftProblem] { get }
 
+    /// The first damage that any call or view has found in the state, in one line; nil if there is none. Default: nil.
+    ///
+    /// The call itself throws a ``StorageError`` with the code `damaged`. The node then gets a copy from another
+    /// member, and ``install(_:records:)`` makes this nil again (rule C18). Reading it must not block.
+    ///
+    /// ``open()`` may set it instead of throwing, and return no records if it cannot read them. The node then neither
+    /// reads the state nor applies commands to it. Keep the files as they are until the install.
+    var damage: String? { get }
+
     // MARK: Room on the disk
 
     /// Returns whether a command is accepted while the cluster is short of room (rule D15). Default: false.
@@ -131,6 +140,7 @@ extension StoredStateMachine {
     public func copy() -> Self? { nil }
     public func usableVersion() -> Int { Self.version }
     public var problems: [RaftProblem] { [] }
+    public var damage: String? { nil }
     public static func freesRoom(_ command: Command) -> Bool { false }
     public static var keepsTimeWhileShort: Bool { false }
     public var commandForRoom: Command? { nil }

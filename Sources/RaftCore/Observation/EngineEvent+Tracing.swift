@@ -156,12 +156,7 @@ extension EngineEvent {
             tracer.error(
                 .machineHalted,
                 "the state machine of node \(own) has halted before entry \(halt.index): \(halt.reason); the node "
-                    + "still votes and stores entries; "
-                    + (halt.isTemporary
-                        ? "it resumes when the write succeeds"
-                        : halt.cause == .library
-                            ? "raftctl status says whether it needs another library, or gets a copy"
-                            : "to continue, restart it with more memory, or with a program that can apply the entry"),
+                    + "still votes and stores entries; \(halt.wayOut)",
                 fields: [.index(halt.index.rawValue), .reason(halt.reason)])
         case .machineResumed(let index):
             tracer.notice(
@@ -206,6 +201,17 @@ extension EngineEvent {
                 .readsUnanswered, "leader \(leader.id) has not answered: \(count) reads are retried",
                 fields: [.peer(leader.id.rawValue), .count(count)])
         case .protocolViolation(let reason): tracer.error(.protocolViolation, reason, fields: [.reason(reason)])
+        }
+    }
+}
+
+extension RaftStatus.Halt {
+    fileprivate var wayOut: String {
+        if isTemporary { return "it resumes when the write succeeds" }
+        return switch cause {
+        case .library: "raftctl status says whether it needs another library, or gets a copy"
+        case .damage: "it asks the leader for a copy of the state: check the disk, and keep the data"
+        case .command, .other: "to continue, restart it with more memory, or with a program that can apply the entry"
         }
     }
 }

@@ -32,6 +32,8 @@ package final class ClusterRecovery {
     package let found: RecoveredLog
     /// The difference between the data and the node's mark (rule M10); nil if there is none.
     package let amnesia: StorageError?
+    /// The parts of a damaged state on disk that `recover` has left out, or would have to (rule C18).
+    package private(set) var losses: [String] = []
     let storage: any LogStorage
     private let mark: (any MarkStore)?
     /// The latest incarnation in the mark.
@@ -81,7 +83,7 @@ package final class ClusterRecovery {
     ///   - machine: The state machine in its initial state. All entries are applied to it, or to a copy of its state
     ///     on disk.
     ///   - acceptingDamage: Whether to continue if entries are damaged or commits are lost. Only the entries before
-    ///     the first such place are then used.
+    ///     the first such place are then used. A state on disk is used without its damaged parts.
     /// - Returns: The first snapshot of the new cluster.
     /// - Throws: `StorageError`. Nothing was changed then, unless the message says so.
     @discardableResult
@@ -105,7 +107,7 @@ package final class ClusterRecovery {
         if let mismatch = before.versions.mismatch(with: MachineRelease(of: machine).versions, of: "this node") {
             throw StorageError(.foreign, mismatch)
         }
-        let start = try startingPoint(for: machine.stored)
+        let start = try startingPoint(for: machine.stored, acceptingDamage: acceptingDamage)
         // The new position is also after the damaged entries, so that all of them are removed. The node's own term does
         // not count: the new cluster knows no votes, and a wrong message may have raised the term to the highest
         // possible one (rule V15).
@@ -236,7 +238,8 @@ package final class ClusterRecovery {
 
     /// Returns the snapshot after which the log is applied; nil to apply it from its first entry. For a state on disk
     /// that is a copy of it, which the next commit or start removes.
-    private func startingPoint(for stored: (any StoredStateMachine)?) throws -> Snapshot? {
+    private func startingPoint(for stored: (any StoredStateMachine)?, acceptingDamage: Bool) throws -> Snapshot? {
+        var lacking = "the state machine's database ends earlier"
         if let stored, let cluster = found.hardState?.cluster, var logged = configuration {
             let store = try StateStore(opening: stored)
             defer { store.close() }
@@ -244,17 +247,31 @@ package final class ClusterRecovery {
             if let term = found.terms.term(at: last.index), term != last.term, last > .zero {
                 throw StorageError.otherLog(last, found: LogID(term: term, index: last.index))
             }
-            if last > .zero, last.index >= found.terms.base.index, let view = try stored.snapshot() {
+            if last > .zero, last.index >= found.terms.base.index {
                 let state = store.committed
                 logged.membership.versions.machine = state.version
-                return try write(
-                    view, state.sessions, as: Snapshot(last: last, cluster: cluster, configuration: logged))
+                let position = Snapshot(last: last, cluster: cluster, configuration: logged)
+                do {
+                    if let damage = stored.damage { throw StorageError(.damaged, damage) }
+                    if let view = try stored.snapshot() { return try write(view, state.sessions, as: position) }
+                } catch  where stored.damage != nil {
+                    // Nothing is lost if the log can build the state again.
+                    let hasStart = found.terms.base == .zero || found.snapshot?.isInState == false
+                    if !hasStart || found.terms.last.index < last.index {
+                        store.close()
+                        guard let salvaged = try (stored as? any StateSalvager)?.salvagedState() else { throw error }
+                        losses = salvaged.losses
+                        guard acceptingDamage || losses.isEmpty else { throw error }
+                        return try write(salvaged.view, state.sessions, as: position)
+                    }
+                }
             }
+            if let damage = stored.damage { lacking = "the state is damaged (\(damage))" }
         }
         // A log that begins with its first entry needs no snapshot, which may be damaged.
         guard found.terms.base != .zero else { return nil }
         guard let snapshot = found.snapshot, !snapshot.isInState else {
-            let lacking = found.snapshot == nil ? "there is no snapshot" : "the state machine's database ends earlier"
+            if found.snapshot == nil { lacking = "there is no snapshot" }
             throw StorageError(
                 .misuse,
                 "the log begins after \(found.terms.base), and \(lacking): recover another survivor, or restore a "

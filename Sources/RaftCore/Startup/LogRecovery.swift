@@ -5,6 +5,7 @@ public import RaftMembership
 /// first damaged entry; the rest becomes a `DamagedTail`, and a leader sends it again.
 public struct LogRecovery: Sendable {
     private var terms: TermRuns
+    private var entryBytes = 0
     private var configurations: [LoggedMembership] = []
     private var damage: DamagedTail?
     /// Configurations in intact entries after damaged ones.
@@ -44,6 +45,7 @@ public struct LogRecovery: Sendable {
                     id: header.id, membership: try MembershipCodec.decode(payload).membership)
                 if damage == nil { configurations.append(logged) } else { detached.append(logged) }
             }
+            if damage == nil { entryBytes += entry.count }
             if damage == nil { terms.append(header.id) } else { damage?.append(header.term) }
         } catch let error as StorageError {
             // The checksum is at the same place in all versions, so a wrong one means damage, not a newer version.
@@ -109,6 +111,7 @@ public struct LogRecovery: Sendable {
     public func finish(hardState: HardState?, snapshot: Snapshot? = nil) -> RecoveredLog {
         var recovered = RecoveredLog(
             hardState: hardState, terms: terms, configurations: configurations, snapshot: snapshot)
+        recovered.entryBytes = entryBytes
         recovered.damage = damage
         recovered.fault = firstFault
         recovered.detached = detached
@@ -138,6 +141,7 @@ extension RecoveredLog {
         var rest = self
         rest.dropped = covered
         rest.terms = TermRuns(base: covered)
+        rest.entryBytes = 0
         rest.damage = nil
         guard covered.index < tail.lastIndex else {
             rest.configurations = []

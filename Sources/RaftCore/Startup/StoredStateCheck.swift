@@ -58,6 +58,10 @@ extension Snapshot {
 }
 
 extension StorageError {
+    package static let adviceOnDamagedState =
+        "check the disk, and keep the data: the node gets a copy from a member whose state is intact. If there is "
+        + "none, use the command recover, or restore a backup"
+
     static func otherLog(_ last: LogID, found: LogID) -> StorageError {
         StorageError(
             .foreign,

@@ -216,7 +216,7 @@ package struct HeartbeatReply: Hashable, Sendable {
     /// Whether the sender's state machine has halted (rule C11).
     package var isHalted = false
     package var fitness = Fitness()
-    package var request: LibraryRequest?
+    package var request: MemberRequest?
 }
 
 /// A node's report on how well it could lead (rule T3).

@@ -239,7 +239,7 @@ package enum MessageCodec {
             fitness.writeMicroseconds = try reader.read()
             return fitness
         }
-        func readRequest(_ reader: inout ByteReader) throws(WireError) -> LibraryRequest? {
+        func readRequest(_ reader: inout ByteReader) throws(WireError) -> MemberRequest? {
             guard reader.remaining > 0 else { return nil }
             switch try reader.read(UInt8.self) {
             case 1: return .endSwitch(try readIndex(&reader))

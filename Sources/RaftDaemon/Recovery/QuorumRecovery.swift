@@ -130,6 +130,7 @@ package final class QuorumRecovery {
                 "node \(newer.id) has a newer log: recover \(newer.directory ?? "its directory") instead, or repeat "
                     + "this with --accept older")
         }
+        defer { report.damage += opened.losses }
         let snapshot = try recovery.recover(opened)
         report.isDone = true
         report.newCluster = "\(snapshot.cluster)"

@@ -37,6 +37,9 @@ struct RaftLimit: Sendable {
             name: "snapshotPinned", path: \.snapshotPinned, isBytes: false, range: 0...1 << 40,
             summary: "The maximum number of entries that a leader keeps for followers that are catching up"),
         RaftLimit(
+            name: "snapshotPinnedBytes", path: \.snapshotPinnedBytes, isBytes: true, range: 0...1 << 40,
+            summary: "The maximum size of the old entries that a node with a state on disk keeps for absent members"),
+        RaftLimit(
             name: "snapshotChunkBytes", path: \.snapshotChunkBytes, isBytes: true,
             range: 1...RaftOptions().maximumRequestBytes,
             summary: "The size of a snapshot chunk, which is one message"),

@@ -96,7 +96,14 @@ public struct RaftRecovery: Sendable {
         if let damage = entries ?? found.lostCommits, !acceptsDamage {
             throw StorageError(.damaged, "\(damage): if there is no better copy, \(advice(.damage))")
         }
-        return try opened.recover(machine, as: .random(addresses), acceptingDamage: acceptsDamage)
+        do {
+            return try opened.recover(machine, as: .random(addresses), acceptingDamage: acceptsDamage)
+        } catch  where !acceptsDamage && !opened.losses.isEmpty {
+            let more = opened.losses.count > 10 ? "; and \(opened.losses.count - 10) more" : ""
+            let losses = opened.losses.prefix(10).joined(separator: "; ") + more
+            throw StorageError(
+                .damaged, "the state is damaged (\(losses)): if there is no better copy, \(advice(.damage))")
+        }
     }
 
     /// Opens and verifies a backup or a snapshot file.

@@ -81,5 +81,7 @@ extension SimulationPlan {
             at += random.next(in: Self.second / 20...pause)
         }
         faults.sort { ($0.at, $0.number) < ($1.at, $1.number) }
+        // Small seeds are those of `make prove`, where each mutation of a copy needs members that get one.
+        cluster.raft.snapshotPinnedBytes = seed < 1 << 32 ? 0 : random.pick([0, 2000, 20_000, 2 << 30])
     }
 }

@@ -159,9 +159,9 @@ struct HaltedMachineTests {
         follower.receive(follower.append(2, after: TestEngine.id(1, 1), [2, 2, 2, 2, 2], commit: 5))
         follower.persist()
         follower.step(.machineHalted(RaftStatus.Halt(index: 2, reason: "a test", cause: .library)))
-        #expect(follower.engine.libraryRequest == nil)
+        #expect(follower.engine.requestToLeader == nil)
         follower.step(.copyNeeded(through: 4))
-        #expect(follower.engine.libraryRequest == .copy(through: 4))
+        #expect(follower.engine.requestToLeader == .copy(through: 4))
         for last: LogIndex in [3, 4] {
             let snapshot = Snapshot(
                 last: TestEngine.id(last, 2), cluster: TestEngine.cluster,
@@ -172,7 +172,7 @@ struct HaltedMachineTests {
             follower.persist()
             #expect((follower.engine.snapshots.installing != nil) == (last == 4))
         }
-        #expect(follower.engine.libraryRequest == nil)
+        #expect(follower.engine.requestToLeader == nil)
         follower.step(.applied(through: 4))
         #expect(follower.engine.halt == nil && follower.engine.commitIndex == 5)
         #expect(follower.engine.log.last.index == 6 && follower.stored(from: 5, through: 6).count == 2)

@@ -12,12 +12,13 @@ struct StoredStateTests {
 
     private let second: UInt64 = 1_000_000_000
 
-    private func makeCluster(witnesses: Int = 0, snapshotEntries: Int = 0) throws -> Cluster {
+    private func makeCluster(witnesses: Int = 0, snapshotEntries: Int = 0, pinnedBytes: Int = 0) throws -> Cluster {
         var options = ClusterOptions()
         options.isStored = true
         options.witnesses = witnesses
         options.raft.snapshotEntries = snapshotEntries
         options.raft.snapshotRetained = 0
+        options.raft.snapshotPinnedBytes = pinnedBytes
         return try Cluster(options, seed: 1) { RegisterMachine() }
     }
 
@@ -86,6 +87,24 @@ struct StoredStateTests {
         cluster.core.endNetworkFault(after: 0)
         #expect(try hasCaughtUp(follower, in: cluster))
         #expect(cluster.core.world.coverage[.stateCopied] == 1)
+    }
+
+    @Test(
+        "A follower or the former leader that was away for a minute needs a copy only beyond the limit (S5)",
+        arguments: [false, true], [500, 1 << 20])
+    func absentMember(wasLeader: Bool, pinnedBytes: Int) throws {
+        let cluster = try makeCluster(snapshotEntries: 5, pinnedBytes: pinnedBytes)
+        for _ in 1...3 { try write(5, to: cluster) }
+        let absent = try #require(cluster.core.nodes.first { $0.isLeader == wasLeader })
+        cluster.core.crash(absent, restartAfter: 60 * second)
+        try cluster.run(for: 45 * second)
+        for _ in 1...5 { try write(10, to: cluster) }
+        #expect(absent.process == nil)
+        #expect(try hasCaughtUp(absent, in: cluster))
+        #expect(cluster.core.world.coverage[.stateCopied] == (pinnedBytes == 500 ? 1 : 0))
+        let reached = absent.reached
+        for _ in 1...2 { try write(10, to: cluster) }
+        #expect(cluster.core.nodes.allSatisfy { $0.disk.image.base.index > reached })
     }
 
     @Test("A seed with a state on disk gives the same run each time")

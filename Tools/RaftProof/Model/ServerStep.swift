@@ -177,7 +177,8 @@ struct ServerStep {
             case .fence(let reason) where !mayFence:
                 fail("no healthy node stops after an error", reason)
             case .trace(let event): recordEvent(event)
-            case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded:
+            case .takeSnapshot, .openSnapshot, .readSnapshot, .receiveSnapshot, .dropReceived, .restore, .callEnded,
+                .haltForDamage:
                 carryOut(order, answers: &answers, logs)
             case .fence, .membershipChanged, .identityChanged,
                 .probeDisk, .roundTrip, .leadershipEnded, .abandon:

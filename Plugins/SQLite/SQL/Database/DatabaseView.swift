@@ -67,8 +67,7 @@ final class DatabaseView: SnapshotView {
     }
 
     private func report(_ finding: String) -> DatabaseDamage {
-        let damage = DatabaseDamage(
-            description: "\(path) is damaged (\(finding)): move it away, and the node gets a copy from the leader")
+        let damage = DatabaseDamage(description: "\(path) is damaged (\(finding))")
         views.damage.withLock { $0 = damage }
         return damage
     }

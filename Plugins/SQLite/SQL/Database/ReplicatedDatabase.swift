@@ -5,8 +5,8 @@ import Synchronization
 
 /// An SQLite database that keeps the contract of `StoredStateMachine`. A state machine passes its calls on to it.
 ///
-/// `@unchecked Sendable`: any thread may call ``read(_:)``, which uses only `readers`. All other calls come one at
-/// a time, as that contract says.
+/// `@unchecked Sendable`: any thread may use ``read(_:)`` and ``damage``, which have locks. All other calls come one
+/// at a time, as that contract says.
 @_spi(GRDBMachine)
 public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecked Sendable {
     /// Opens a connection, and gives it the functions that the state machine needs.
@@ -39,6 +39,8 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     private var isTemporary = false
     private var files: DatabaseFiles?
     private var writing: Writing?
+    /// The views of `writing`, for other threads.
+    private let views = Mutex<ViewCounter?>(nil)
     /// The reason why an installed database could not be opened; nil if it could.
     private var installFailure: (any Error)?
     private var isWaitingForRoom: Bool { (installFailure as? StorageError)?.code == .full }
@@ -106,6 +108,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
             try files.syncFolder()
             let checkpointer = try Checkpointer(at: files.path, limitInBytes: logLimit)
             writing = Writing(connection: connection, writer: writer, checkpointer: checkpointer)
+            views.withLock { [new = writing?.views] in $0 = new }
         } catch {
             writer.close()
             connection.close()
@@ -238,6 +241,9 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
     /// Runs `body` on a read-only connection that shows the last commit (rule C13). Any thread may call this.
     public func read<Value>(_ body: (Connection.Reader) throws -> Value) throws -> Value { try readers.read(body) }
 
+    /// The damage that a view has found in the present file (rule C18). Any thread may read it.
+    public var damage: String? { views.withLock { $0 }?.damage.withLock { $0?.description } }
+
     /// Returns a view of the last commit. The write-ahead log grows until it is released.
     public func snapshot() throws -> any SnapshotView {
         try use { try DatabaseView(of: files?.path ?? path, countedIn: $0.views) }
@@ -257,6 +263,7 @@ public final class ReplicatedDatabase<Connection: DatabaseConnection>: @unchecke
         try files.acceptPart()
         // It is closed last: SQLite then sees that its file is gone, and makes no checkpoint.
         let old = writing.take()
+        views.withLock { $0 = nil }
         defer { old?.close() }
         old?.checkpointer.wait()
         do { try finishInstall(files) } catch { if !isWaitingForRoom { throw error } }

@@ -16,7 +16,7 @@ extension RaftEngine {
         }
         if health.room.recordRefusal(of: ids) {
             effects.append(.trace(.diskFilled(reason)))
-            shortenLog()
+            shortenLog(keepingAtMost: options.snapshotRetained)
             if role == .leader {
                 // Other nodes may commit these proposals, but it is unknown when this node can apply them.
                 times.waiters = min(times.waiters, now + 4 * options.electionTimeout.upperBound)
@@ -45,7 +45,7 @@ extension RaftEngine {
         times.disk = .distantFuture
         guard room.isFull else { return }
         // The last snapshot may have failed, or have begun before the last entries were applied (rule D14).
-        shortenLog()
+        shortenLog(keepingAtMost: options.snapshotRetained)
         effects.append(.probeDisk(bytes: log.refusedBytes))
     }
 
@@ -146,6 +146,8 @@ extension RaftEngine {
     mutating func stateRoomMeasured(isShort: Bool) {
         times.succession.own.isShort = isShort
         effects.append(.trace(.stateRoomChanged(isShort: isShort)))
+        // Few entries come from now on, so the next snapshot may be far away.
+        if isShort { shortenLog(keepingAtMost: options.snapshotPinned) }
         handOverForRoom()
     }
 

@@ -25,24 +25,28 @@ extension RaftEngine {
         let id = peers[slot].member.id
         if !hasRoomToLead(slot) { return "the disk of node \(id) is full: it cannot store entries" }
         if peers[slot].fitness.isStopping { return "node \(id) is shutting down" }
+        // A damaged state still answers most calls, which a leader that cannot serve does not.
+        if peers[slot].asksForCopy, peers[slot].isHalted == false, canServe {
+            return "the state of node \(id) is damaged: it waits for a copy"
+        }
         return peers[slot].isHalted == true
             ? "the state machine of node \(id) has halted: it cannot apply commands" : nil
     }
 
     /// Starts a handover if this leader cannot serve clients and another node could. If the disk of this node is
     /// full, a quorum without it must have room, because the cluster could accept no writes otherwise. This node then
-    /// keeps leading, so that it can serve reads.
+    /// keeps leading, so that it can serve reads. A leader with a damaged state hands over to get a copy (rule C18).
     ///
     /// The successor must have reported that its state machine works. Otherwise halted nodes would pass leadership to
     /// each other for ever. It must also have all committed entries. This node leads until then, because elections
     /// would interrupt the snapshot that the successor may be receiving.
     mutating func handOverToServe() {
-        guard role == .leader, !canServe, handover == nil else { return }
+        guard role == .leader, !canServe || isStateDamaged, handover == nil else { return }
         let own = ownSlot
         let canOthersCommit = quorum.isSatisfied { slot in
             slot != own && isInTouch(slot) && hasRoomToLead(slot)
         }
-        guard halt != nil || canOthersCommit, let slot = bestSuccessor(), peers[slot].isHalted == false,
+        guard halt != nil || !room.isFull || canOthersCommit, let slot = bestSuccessor(), peers[slot].isHalted == false,
             peers[slot].matchIndex >= commitIndex
         else { return }
         begin(PendingHandover(id: nil, target: peers[slot].member, givesUp: true))

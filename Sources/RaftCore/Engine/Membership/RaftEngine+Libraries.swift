@@ -1,7 +1,7 @@
 package import RaftMembership
 
-/// A member's request to its leader, which it repeats with each reply to a heartbeat (rule C17).
-package enum LibraryRequest: Hashable, Sendable {
+/// A member's request to its leader, which it repeats with each reply to a heartbeat (rules C17, C18).
+package enum MemberRequest: Hashable, Sendable {
     /// The member has applied the entry that began a switch, and runs with the next library.
     case endSwitch(LogIndex)
     /// The member needs a copy of a state that has this entry, although its log has the entry too.
@@ -24,7 +24,7 @@ struct Libraries: Hashable, Sendable {
 }
 
 // One library applies each entry (rule C17). The applier decides that. The engine appends the entries that no caller
-// proposes, and gets a copy for a state machine that cannot apply its log.
+// proposes.
 extension RaftEngine {
     /// Records the library of a new leader before any command, unless the cluster is known to have one.
     mutating func recordFirstLibrary() {
@@ -38,28 +38,28 @@ extension RaftEngine {
         return SessionRequest.library(change).draft(payload: [], at: time, options.sessions)
     }
 
-    var libraryRequest: LibraryRequest? {
-        guard let own = libraries.own else { return nil }
-        guard halt == nil else { return snapshots.installing == nil ? neededCopy.map { .copy(through: $0) } : nil }
-        guard let use = libraries.use, use.next == own else { return nil }
-        return .endSwitch(use.since)
+    var requestToLeader: MemberRequest? {
+        if let own = libraries.own, halt == nil, let use = libraries.use, use.next == own {
+            return .endSwitch(use.since)
+        }
+        return requestedCopy.map { .copy(through: $0) }
     }
 
     /// Carries out the request of a peer, as far as this leader can now.
-    mutating func handle(_ request: LibraryRequest, of slot: Int) {
+    mutating func handle(_ request: MemberRequest, of slot: Int) {
         switch request {
         case .endSwitch(let begin):
             // A learner could not lead when the others halt.
             if membership.voters.contains(peers[slot].member.id) { endSwitch(begunAt: begin) }
         case .copy(let index):
-            guard halt == nil, appliedIndex >= index, peers[slot].mode == .replicate else { return }
-            if newestSnapshot < index { takeSnapshot() } else { offerSnapshot(to: slot) }
+            peers[slot].asksForCopy = true
+            provideCopy(through: index, to: slot)
         }
     }
 
     /// Ends a switch if this leader has the next library itself.
     mutating func endOwnSwitch() {
-        if role == .leader, isVoter, case .endSwitch(let begin) = libraryRequest { endSwitch(begunAt: begin) }
+        if role == .leader, isVoter, case .endSwitch(let begin) = requestToLeader { endSwitch(begunAt: begin) }
     }
 
     private mutating func endSwitch(begunAt begin: LogIndex) {
@@ -69,14 +69,5 @@ extension RaftEngine {
         guard admission(of: [entry]).count == 1 else { return }
         libraries.ended = attempt
         append([entry][...], bytes: entry.entrySize)
-    }
-
-    // MARK: A state machine with another library
-
-    private var neededCopy: LogIndex? { halt?.cause == .library ? libraries.copyThrough : nil }
-
-    /// Returns whether the state machine needs this snapshot, whether or not the log has its entries.
-    func needsCopy(_ snapshot: Snapshot) -> Bool {
-        neededCopy.map { snapshot.last.index >= $0 && snapshot.last.index > newestSnapshot } ?? false
     }
 }

@@ -90,6 +90,8 @@ package struct Progress: Hashable, Sendable {
     package internal(set) var lacksRoom = false
     /// Whether the peer's state machine has halted (rule C11); nil until the peer has reported it.
     package internal(set) var isHalted: Bool?
+    /// Whether the peer's last reply to a heartbeat has asked for a copy of the state (rules C17, C18).
+    var asksForCopy = false
     /// The peer's last report on how well it could lead (rule T3).
     var fitness = Fitness()
     package internal(set) var inflight = Inflight()

@@ -235,7 +235,7 @@ extension RaftEngine {
                     accepted: following.verified,
                     matched: min(following.verified, log.flushed), promise: owed.hasMatch ? promise : 0,
                     lacksRoom: room.isFull, isHalted: halt != nil, fitness: times.succession.own,
-                    request: libraryRequest)),
+                    request: requestToLeader)),
             to: sender)
     }
 

@@ -107,6 +107,7 @@ extension RaftEngine {
         }
         noteRoom(of: slot, lacksRoom: reply.lacksRoom)
         peers[slot].isHalted = reply.isHalted
+        peers[slot].asksForCopy = false
         peers[slot].fitness = reply.fitness
         if peers[slot].isProbing, !reply.lacksRoom, reply.accepted >= peers[slot].nextIndex.previous {
             // The probe arrived and matched, but the peer's disk is slow. More probes would exceed the window.

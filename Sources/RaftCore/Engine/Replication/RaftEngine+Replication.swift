@@ -14,7 +14,7 @@ extension RaftEngine {
         startReadRound()
     }
 
-    private mutating func appendNoOp() {
+    mutating func appendNoOp() {
         var builder = EntryBatchBuilder(firstIndex: log.last.index.next, time: stamp())
         builder.append(.noOp, term: term, payload: [])
         append(builder.finish())

@@ -21,7 +21,8 @@ extension RaftEngine {
     /// Offers the newest snapshot to the peers that wait for a copy.
     mutating func offerCopy() {
         guard role == .leader, snapshots.newest?.isInState == false else { return }
-        for slot in progress.indices where peers[slot].mode == .snapshot && !peers[slot].isSuspect {
+        for slot in progress.indices where !peers[slot].isSuspect {
+            guard peers[slot].mode == .snapshot || peers[slot].asksForCopy && isHeard(slot) else { continue }
             if !transfers.contains(where: { $0.member == peers[slot].member }) { offerSnapshot(to: slot) }
         }
     }
@@ -56,9 +57,10 @@ extension RaftEngine {
     }
 
     /// Returns whether the log and a copy are kept for a peer. With a state on disk that lasts through a restart of the
-    /// peer, because snapshots are frequent and a new copy is expensive.
+    /// peer, because snapshots are frequent and a new copy is expensive, unless this node is short of room.
     func isExpected(_ slot: Int) -> Bool {
-        peers[slot].times.wasHeard(within: (snapshots.isStored ? 128 : 1) * options.electionTimeout.upperBound, at: now)
+        let timeouts: UInt64 = snapshots.isStored && !isShort ? 128 : 1
+        return peers[slot].times.wasHeard(within: timeouts * options.electionTimeout.upperBound, at: now)
     }
 
     /// Replaces the copy at its own position. It may take the very room that the state machine waits for (rule C13).

@@ -30,6 +30,7 @@ extension RaftEngine {
             return
         }
         if !needsCopy(snapshot), isCovered(snapshot) {
+            haltForCopy()
             if snapshots.receiving != nil { dropReceiving() }
             // Acknowledge only durable entries, and never fewer than were applied (rule S3).
             let durable = min(commitIndex, log.flushed)
@@ -139,8 +140,8 @@ extension RaftEngine {
         effects.append(.trace(.snapshotInstalling(snapshot.id)))
     }
 
-    /// Installs a snapshot whose last entry the log has, for a state machine that cannot apply the log (rule C17). The
-    /// entries after it stay, because this node may have acknowledged them.
+    /// Installs a snapshot whose last entry the log has, for a state machine that cannot apply the log (rules C17,
+    /// C18). The entries after it stay, because this node may have acknowledged them.
     private mutating func installWithinLog(_ snapshot: Snapshot) {
         // Its last entries are not durable here yet. The leader offers it again.
         guard snapshot.last.index <= applySubmitted else { return }

@@ -87,10 +87,11 @@ extension RaftEngine {
     }
 
     /// Removes what the newest snapshot covers from the log, and takes another snapshot for the rest, because the disk
-    /// is full (rule D14).
-    mutating func shortenLog() {
+    /// is full or short of room (rules D14, D15).
+    /// - Parameter most: The greatest number of entries that stay for peers which are catching up.
+    mutating func shortenLog(keepingAtMost most: Int) {
         if snapshots.installing == nil, !snapshots.isDamaged, let newest = snapshots.newest,
-            let position = purgePosition(within: newest, retaining: 0, atMost: options.snapshotRetained)
+            let position = purgePosition(within: newest, retaining: 0, atMost: most)
         {
             log.purge(through: position)
             persist(purgeThrough: position)
@@ -176,13 +177,15 @@ extension RaftEngine {
             leadership.transfers.removeAll { $0.snapshot.id == damaged }
             snapshots.isDamaged = false
         }
+        let awaited = keepForAbsentMembers(before: snapshot, bytes: bytes)
         snapshots.newest = snapshot
         log.decide(snapshot.copy)
         snapshots.bytesAtLast = bytes
         let served = snapshots.calls.indices.filter { snapshots.calls[$0].isServed(by: snapshot) }
         let compacts = room.isFull || served.contains { snapshots.calls[$0].compacts }
         let position = purgePosition(
-            within: snapshot, retaining: compacts ? 0 : options.snapshotRetained, atMost: most)
+            within: snapshot, retaining: compacts ? 0 : options.snapshotRetained, atMost: most,
+            notAfter: compacts ? nil : awaited)
         if let position { log.purge(through: position) }
         let write = persist(snapshot: snapshot, purgeThrough: position)
         snapshots.naming = write
@@ -198,19 +201,26 @@ extension RaftEngine {
     /// - Parameters:
     ///   - tail: The number of entries before the snapshot to keep in any case.
     ///   - most: The greatest number of entries before the snapshot to keep.
+    ///   - awaited: The index after which the log stays for absent members, whatever `most` is.
     private func purgePosition(
-        within snapshot: Snapshot, retaining tail: Int, atMost most: Int = .max
+        within snapshot: Snapshot, retaining tail: Int, atMost most: Int = .max, notAfter awaited: LogIndex? = nil
     ) -> LogID? {
         let end = snapshot.last.index
         var index = LogIndex(end.rawValue - min(end.rawValue, UInt64(min(tail, most))))
         for slot in progress.indices where peers[slot].member != member && peers[slot].departure == nil {
             guard isExpected(slot) else { continue }
-            let sent = transfers.first { $0.member == peers[slot].member }?.snapshot.last.index
-            let needed = max(sent ?? .zero, peers[slot].matchIndex)
+            let needed = position(of: slot)
             if end - needed <= min(options.snapshotPinned, most) { index = min(index, needed) }
         }
+        if let awaited { index = min(index, awaited) }
         guard index > log.base.index, let term = log.terms.term(at: index) else { return nil }
         return LogID(term: term, index: index)
+    }
+
+    /// Returns the last entry that a peer has, or gets with the snapshot that it is receiving; zero if none is known.
+    func position(of slot: Int) -> LogIndex {
+        let sent = transfers.first { $0.member == peers[slot].member }?.snapshot.last.index
+        return max(sent ?? .zero, peers[slot].matchIndex)
     }
 
     // MARK: Calls

@@ -23,6 +23,10 @@ package struct SnapshotState: Hashable, Sendable {
     /// The value of `EngineLog.appendedBytes` when the newest snapshot was taken, or a later attempt was made that has
     /// failed. For the policy by bytes.
     var bytesAtLast: UInt64 = 0
+    /// The size of the log at earlier snapshots of a state on disk.
+    var sizes = LogSizes()
+    /// The entry at which a working state machine has found damage in its state; nil if it has not (rule C18).
+    var damageFoundAt: LogIndex?
     var calls: [Call] = []
     /// The write that records the newest snapshot, while it is pending.
     var naming: WriteID?

@@ -1,0 +1,47 @@
+import RaftMembership
+
+// A member gets a copy of the leader's state although its log has all entries: because its own state is damaged (rule
+// C18), or because its library cannot apply them (rule C17).
+extension RaftEngine {
+    // MARK: The member
+
+    /// Whether the state machine has found damage in its state, and has installed no copy since.
+    var isStateDamaged: Bool { snapshots.damageFoundAt != nil }
+
+    /// The entry that a copy must have; nil if this node asks for none.
+    var requestedCopy: LogIndex? {
+        guard halt != nil || isStateDamaged, snapshots.installing == nil else { return nil }
+        guard let halt else { return snapshots.damageFoundAt }
+        switch halt.cause {
+        case .library: return libraries.copyThrough
+        case .damage: return max(halt.index, snapshots.lost)
+        case .command, .other: return nil
+        }
+    }
+
+    /// Returns whether the halted state machine needs this snapshot, whether or not the log has its entries.
+    func needsCopy(_ snapshot: Snapshot) -> Bool {
+        guard halt != nil, let index = requestedCopy else { return false }
+        return snapshot.last.index >= index && snapshot.last.index > newestSnapshot
+    }
+
+    /// Halts a state machine with damage, because the leader has shown that it can copy an intact state.
+    ///
+    /// The state machine has passed that copy, and readers must never see it go back. So it then asks for another one.
+    mutating func haltForCopy() {
+        if isStateDamaged, halt == nil { effects.append(.haltForDamage) }
+    }
+
+    // MARK: The leader
+
+    /// Takes the next step towards a copy that has the entry at `index`. The peer gets entries until it is written,
+    /// because writing it may fail.
+    mutating func provideCopy(through index: LogIndex, to slot: Int) {
+        guard halt == nil, !isStateDamaged, peers[slot].mode == .replicate else { return }
+        // In a quiet cluster, the entry before which the peer has halted does not exist yet.
+        if index == log.last.index.next, handover == nil, !room.isFull { return appendNoOp() }
+        guard appliedIndex >= index else { return }
+        if newestSnapshot >= index, snapshots.newest?.isInState == false { return offerSnapshot(to: slot) }
+        if now >= peers[slot].times.probeAgain, takeSnapshot(withBody: true) { backOff(slot) }
+    }
+}
