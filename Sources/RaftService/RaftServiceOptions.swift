@@ -7,7 +7,7 @@ public struct RaftServiceOptions: Sendable {
     /// Whether the service ends with an error when the state machine halts (rule C11).
     ///
     /// By default the node goes on voting and storing entries. That keeps the quorum if a command halts the state
-    /// machines of all members.
+    /// machines of all members. A halt for a damaged state never ends the service, because the node repairs that.
     public var stopsWhenHalted = false
     /// How often metrics are published to swift-metrics, if the program has bootstrapped a backend; nil for never.
     public var metricsInterval: Duration? = .seconds(10)

@@ -384,7 +384,7 @@ struct StoredNodeTests {
         let nodes = try await cluster()
         _ = try await nodes[0].propose(1)
         disk.change { $0.isRotten = true }
-        await #expect(throws: (any Error).self) { try await nodes[0].query(0) }
+        #expect(await #expect(throws: RaftError.self) { try await nodes[0].query(0) }?.code == .unconfirmed)
         #expect(await eventually { (try? await nodes[0].query(0)) == [1] })
         for node in nodes { await node.shutdown() }
     }

@@ -57,8 +57,8 @@ extension Raft: RaftNode {
         return stream
     }
 
-    /// Returns when the state machine has halted; with nil if the node or the task ends before. It costs a write less
-    /// than a wait for the status.
+    /// Returns when the state machine has halted, unless for damage; with nil if the node or the task ends before. It
+    /// costs a write less than a wait for the status.
     package func waitForHalt() async -> RaftStatus.Halt? {
         let (stream, continuation) = AsyncStream.makeStream(
             of: RaftStatus.Halt.self, bufferingPolicy: .bufferingNewest(1))

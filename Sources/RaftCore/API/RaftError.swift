@@ -71,7 +71,8 @@ public struct RaftError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let halted = Code(.halted)
         /// The proposal was meant for another term (see `RaftNode.propose(_:ifTermIs:)`).
         public static let termChanged = Code(.termChanged)
-        /// The leader did not confirm a follower's read in time, or the follower is too far behind: ask another node.
+        /// The leader did not confirm a follower's read in time, the follower is too far behind, or the read has met
+        /// damage in the node's state: ask another node.
         public static let unconfirmed = Code(.unconfirmed)
         /// The state of the node is older than the read allows, or the node has never caught up: ask another node.
         public static let tooStale = Code(.tooStale)

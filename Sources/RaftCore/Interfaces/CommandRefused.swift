@@ -64,7 +64,13 @@ extension RaftError {
     }
 
     /// Creates the error for a caller whose command or query the state machine has refused with `error`.
+    ///
+    /// Damage is not a refusal, because another node may have the answer (rule C18).
     package init(refusal error: any Error) {
+        guard (error as? StorageError)?.code != .damaged else {
+            self.init(.unconfirmed, "the state of this node is damaged, so ask another node: \(error)")
+            return
+        }
         self.init(.refused, "\(error)")
         refusalValue = (error as? CommandRefused)?.value
     }

@@ -50,7 +50,9 @@ struct Subscribers {
             switch subscriber {
             case .status(let continuation): if let status, isNew || changed.status { continuation.yield(status) }
             case .leadership(let continuation): if isNew || changed.leadership { continuation.yield(leadership) }
-            case .halt(let continuation): if let halt = engine.halt { continuation.yield(halt) }
+            case .halt(let continuation):
+                // Only a node that runs gets a copy for its damaged state (rule C18).
+                if let halt = engine.halt, halt.cause != .damage { continuation.yield(halt) }
             }
         }
         for position in list.indices { list[position].isNew = false }
