@@ -70,7 +70,7 @@ final class DevelopmentSetup {
         var configuration = try load(preset)
         var omitted: [(String, String)] = []
         for (module, setting) in listeners where !required.contains(module.section) {
-            guard try registry.gateway(module.name).machine == registry.machine(configuration.machineModule).type
+            guard try registry.machine(configuration.machineModule).suits(registry.gateway(module.name))
             else { continue }
             do {
                 configuration = try load(preset + [setting])

@@ -70,6 +70,25 @@ public struct RaftModule: Sendable {
             name, settings: settings, body: .machine(MachineModule(name) { try make($0.scoped(to: .machine, name)) }))
     }
 
+    /// A state machine that keeps its state on disk, except with the storage `memory`.
+    ///
+    /// Both forms must have the same name, encodings and snapshots, because members may choose different storages.
+    /// - Parameters:
+    ///   - inMemory: The form for the storage `memory`, in its first state.
+    ///   - make: Returns the form for all other storages, and opens nothing.
+    public static func machine<Stored: StoredStateMachine>(
+        _ name: String, settings: [SettingKey] = [],
+        inMemory: @autoclosure @escaping @Sendable () -> Stored.Reader,
+        make: @escaping @Sendable (ModuleContext) throws -> Stored
+    ) -> RaftModule where Stored.Reader: StateMachine {
+        var module = MachineModule(name) { _ in inMemory() }
+        module.make = { context in
+            guard context.configuration.storageModule != "memory" else { return AnyStateMachine(inMemory()) }
+            return AnyStateMachine(try make(context.scoped(to: .machine, name)))
+        }
+        return RaftModule(name, settings: settings, body: .machine(module))
+    }
+
     /// A storage for the log, chosen by `storage.module`.
     ///
     /// Keep the data in ``ModuleContext/dataDirectory()``: the commands `inspect`, `recover` and `restore` look for it
@@ -117,7 +136,7 @@ public struct RaftModule: Sendable {
     /// leadership.
     /// - Parameters:
     ///   - machine: The type of the state machine that the gateway serves. The configuration must choose such a state
-    ///     machine.
+    ///     machine, or one with this type as its `Reader`.
     ///   - developmentPort: The port on loopback that `run --dev` gives the gateway, if it is free.
     ///   - check: Throws ``ModuleContext/error(_:_:)`` for settings that are not allowed together. Called whenever
     ///     settings are read, also by the command `check`.
@@ -176,7 +195,8 @@ public struct RaftModule: Sendable {
 package struct MachineModule: Sendable {
     let name: String
     let type: any StateMachine.Type
-    let make: @Sendable (ModuleContext) throws -> AnyStateMachine
+    private let reader: Any.Type
+    fileprivate(set) var make: @Sendable (ModuleContext) throws -> AnyStateMachine
     let json: JSONTranslator
 
     init<Machine: StateMachine>(
@@ -184,9 +204,13 @@ package struct MachineModule: Sendable {
     ) {
         self.name = name
         type = Machine.self
+        reader = Machine.Reader.self
         self.make = { AnyStateMachine(try make($0)) }
         json = JSONTranslator(Machine.self, named: Machine.name)
     }
+
+    /// Returns whether a gateway can serve this state machine.
+    func suits(_ gateway: GatewayModule) -> Bool { gateway.machine == type || gateway.machine == reader }
 }
 
 struct GatewayModule: Sendable {

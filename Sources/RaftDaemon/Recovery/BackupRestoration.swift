@@ -85,10 +85,10 @@ package enum BackupRestoration {
                 begins: .init(index: snapshot.last.index.rawValue, term: snapshot.last.term.rawValue))
         }
         if let snapshot = try recovery.importFile(at: backup) { return report(snapshot, from: nil) }
-        let machine = try registry.machine(configuration.machineModule).type
+        let machine = try registry.machine(configuration.machineModule)
         // A value in a backup may look like a part of another file.
         for module in try BackupFileReader.beginsLikeBackup(backup) ? [] : registry.modules {
-            guard case .gateway(let gateway) = module.body, gateway.machine == machine,
+            guard case .gateway(let gateway) = module.body, machine.suits(gateway),
                 let (state, notes) = try gateway.convertFile(backup)
             else { continue }
             var converted = report(try recovery.restore(state: state), from: nil)

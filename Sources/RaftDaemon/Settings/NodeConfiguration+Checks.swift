@@ -19,7 +19,7 @@ extension NodeConfiguration {
         for name in gateways {
             try registry.gateway(name).check(context)
             let expected = try registry.gateway(name).machine
-            guard machine.type != expected else { continue }
+            guard !machine.suits(try registry.gateway(name)) else { continue }
             throw ConfigurationProblem(
                 "machine.module",
                 "is \(machineModule), but gateway \(name) serves a \(expected): choose another state machine, or "
